@@ -22,10 +22,11 @@ func (v version) hostPorts(state *api.NodeState, e *api.Endpoint) (out []hostPor
 		if state.Tasks[b.TaskID] == nil {
 			continue // The task runs on another node.
 		}
+		reported := portIndex{}.of(&b)
 		for _, p := range b.Ports {
 			port := Port{Protocol: p.Protocol, Published: p.Published, Target: p.Target, ProxyProtocol: e.ProxyProtocol && p.Protocol == "tcp"}
 			at, ok := v.externalAddr(b.Networks, state.Networks)
-			if v.translates(p) && (!ok || !acceptsIPv6(&b, p)) {
+			if v.translates(p) && (!ok || !reported.acceptsIPv6(p)) {
 				at, ok = version{}.externalAddr(b.Networks, state.Networks)
 				port.ToIPv4 = true
 			}

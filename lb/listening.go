@@ -1,8 +1,6 @@
 package lb
 
 import (
-	"slices"
-
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
@@ -13,15 +11,25 @@ import (
 // test is a predicate that reports whether a task can accept a certain kind of connection.
 type test func(*api.Backend) bool
 
+func (fit test) passesAny(backends []api.Backend) bool {
+	for i := range backends {
+		if fit(&backends[i]) {
+			return true
+		}
+	}
+	return false
+}
+
 func anyTask(*api.Backend) bool { return true }
 
 // listensOn returns the predicate that selects the tasks that can accept connections to a published port.
-func listensOn(p api.Port) test {
+func listensOn(p api.Port, index portIndex) test {
 	if p.Protocol != "tcp" {
 		return anyTask // Only TCP ports are checked for a listener, so for other protocols any task is accepted.
 	}
 	return func(b *api.Backend) bool {
-		return b.Listening == nil || !slices.Contains(b.Listening.Closed, b.TargetOf(p))
+		ports := index.of(b)
+		return !ports.closed[ports.targetOf(p)]
 	}
 }
 
@@ -37,8 +45,7 @@ func listens(b *api.Backend) bool {
 // has no canary.
 func selectBackendFilter(fit test, of, canary *api.Endpoint) test {
 	some := func(fit test) bool {
-		passes := func(b api.Backend) bool { return fit(&b) }
-		return slices.ContainsFunc(of.Backends, passes) || canary != nil && slices.ContainsFunc(canary.Backends, passes)
+		return fit.passesAny(of.Backends) || canary != nil && fit.passesAny(canary.Backends)
 	}
 	switch {
 	case some(fit):

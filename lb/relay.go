@@ -19,6 +19,7 @@ func CompileRelay(state *api.NodeState, muted map[string]bool) Table {
 	taken := map[[2]any]bool{}
 	for _, id := range slices.Sorted(maps.Keys(state.Endpoints)) {
 		e := state.Endpoints[id]
+		index := portIndex{}
 		for _, p := range e.Ports {
 			k := [2]any{p.Protocol, p.Published}
 			if p.Published == 0 || len(p.HostIPs) > 0 {
@@ -29,7 +30,7 @@ func CompileRelay(state *api.NodeState, muted map[string]bool) Table {
 				continue
 			}
 			taken[k] = true
-			nodes := from.relays(e, state.Peers, selectBackendFilter(listensOn(p), e, nil))
+			nodes := from.relays(e, state.Peers, selectBackendFilter(listensOn(p, index), e, nil))
 			t.Ports = append(t.Ports, Port{
 				Protocol: p.Protocol, Published: p.Published, Target: p.Published, Backends: nodes,
 				Sleeper: sleeper(e), Recovery: portRecovery(e, p),

@@ -210,11 +210,12 @@ func compile(state *api.NodeState, muted map[string]bool, v version) Table {
 	var own []hostPort // Host-mode ports are added last, because ports that are published on all nodes take priority.
 	for _, id := range slices.Sorted(maps.Keys(state.Endpoints)) {
 		e := state.Endpoints[id]
+		index := portIndex{}
 		for _, p := range e.Ports {
 			if !reachable {
 				break
 			}
-			if port, ok := from.port(e, versions[e.ServiceName], ingress, p); ok {
+			if port, ok := from.port(e, versions[e.ServiceName], ingress, p, index); ok {
 				publish(port, p.HostIPs)
 			}
 		}

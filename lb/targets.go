@@ -2,7 +2,6 @@ package lb
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
@@ -19,12 +18,6 @@ const dnsPort = 53
 func (v version) translates(p api.Port) bool {
 	hasSocket := p.Protocol == "tcp" || p.Protocol == "udp"
 	return v.published && hasSocket && (p.Published != dnsPort || len(p.HostIPs) > 0)
-}
-
-// acceptsIPv6 reports whether a task may be listening on IPv6 at the target port of p. This is assumed until
-// the task's node reports otherwise.
-func acceptsIPv6(b *api.Backend, p api.Port) bool {
-	return !slices.Contains(b.IPv4Only, api.SocketPort{Protocol: p.Protocol, Number: b.TargetOf(p)})
 }
 
 // byIPv4 returns a copy of this backend selector that picks the tasks' IPv4 addresses instead of their IPv6
@@ -55,19 +48,19 @@ func (t targets) backends() []netip.Addr { return weightedBackends(t.stable, t.c
 
 // port builds the table entry for a port that is published through the routing mesh. ok is false if the tasks
 // are unreachable over this IP version. The port then stays available to other programs on the host.
-func (n entry) port(e, canary *api.Endpoint, ingress string, p api.Port) (_ Port, ok bool) {
+func (n entry) port(e, canary *api.Endpoint, ingress string, p api.Port, index portIndex) (_ Port, ok bool) {
 	port := Port{
 		Protocol: p.Protocol, Published: p.Published, Target: p.Target,
 		ProxyProtocol: e.ProxyProtocol && p.Protocol == "tcp", Sleeper: sleeper(e), Recovery: portRecovery(e, p),
-		FormerTargets: n.formerTargets(e, ingress, p),
+		FormerTargets: n.formerTargets(e, ingress, p, index),
 	}
-	fit := selectBackendFilter(listensOn(p), e, canary)
+	fit := selectBackendFilter(listensOn(p, index), e, canary)
 	ipv4 := n.byIPv4().targets(e, canary, ingress, fit, fit)
 	if !n.ipv6 {
 		port.Backends = ipv4.backends()
 		return port, true
 	}
-	fitIPv6 := func(b *api.Backend) bool { return fit(b) && acceptsIPv6(b, p) }
+	fitIPv6 := func(b *api.Backend) bool { return fit(b) && index.of(b).acceptsIPv6(p) }
 	ipv6 := n.targets(e, canary, ingress, fitIPv6, fitIPv6)
 	// If only the stable tasks or only the canary tasks accepted IPv6, that group would receive all IPv6 clients.
 	lacksStable := len(ipv6.stable) == 0 && len(ipv4.stable) > 0
@@ -81,7 +74,7 @@ func (n entry) port(e, canary *api.Endpoint, ingress string, p api.Port) (_ Port
 }
 
 // formerTargets returns Port.FormerTargets. The IPv6 table has both addresses of a task, because it may forward to either.
-func (n entry) formerTargets(e *api.Endpoint, ingress string, p api.Port) map[netip.Addr]uint16 {
+func (n entry) formerTargets(e *api.Endpoint, ingress string, p api.Port, index portIndex) map[netip.Addr]uint16 {
 	if len(e.FormerPorts) == 0 {
 		return nil
 	}
@@ -89,7 +82,7 @@ func (n entry) formerTargets(e *api.Endpoint, ingress string, p api.Port) map[ne
 	for i := range e.Backends {
 		b := &e.Backends[i]
 		for _, a := range []netip.Addr{n.addr(b, ingress), n.byIPv4().addr(b, ingress)} {
-			if target := b.TargetOf(p); target != p.Target && a.IsValid() {
+			if target := index.of(b).targetOf(p); target != p.Target && a.IsValid() {
 				former[a] = target
 			}
 		}

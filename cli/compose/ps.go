@@ -159,9 +159,10 @@ func publishersOf(s *deployed, c container) []publisher {
 	if c.index == 0 { // A one-off container has only its own ports.
 		ingress, labels = nil, c.Labels
 	}
+	bound := api.HostIPsOf(labels)
 	for _, port := range slices.Concat(ingress, c.Status.PortStatus.Ports) {
 		p := publisher{URL: "0.0.0.0", TargetPort: port.TargetPort, PublishedPort: port.PublishedPort, Protocol: cmp.Or(string(port.Protocol), "tcp")}
-		addresses := api.HostIPsOf(labels).Of(p.Protocol, uint16(p.PublishedPort))
+		addresses := bound.Of(p.Protocol, uint16(p.PublishedPort))
 		if len(addresses) == 0 {
 			publishers = append(publishers, p)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
@@ -238,16 +239,10 @@ func updateEndpoint(f flags.Set, s *swarm.ServiceSpec) error {
 	ports := slices.DeleteFunc(slices.Clone(e.Ports), func(p swarm.PortConfig) bool {
 		return slices.Contains(gone, targetPort{p.TargetPort, p.Protocol})
 	})
-	for _, group := range flags.Get[[][]swarm.PortConfig](f, "publish-add") {
-		for _, p := range group {
-			// A port that is already published is not added twice. If the published port is in use for
-			// another target port, let the server report the conflict, because its error message is better
-			// than the client's would be.
-			if !slices.Contains(ports, p) {
-				ports = append(ports, p)
-			}
-		}
-	}
+	// A port that is already published is not added twice. If the published port is in use for another target port, let
+	// the server report the conflict, because its error message is better than the client's would be.
+	added := slices.Concat(flags.Get[[][]swarm.PortConfig](f, "publish-add")...)
+	ports = append(ports, sets.Without(sets.Unique(added), ports)...)
 	slices.SortStableFunc(ports, func(a, b swarm.PortConfig) int {
 		return cmp.Or(cmp.Compare(a.PublishedPort, b.PublishedPort), cmp.Compare(a.TargetPort, b.TargetPort), cmp.Compare(string(a.Protocol), string(b.Protocol)))
 	})

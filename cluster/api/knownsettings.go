@@ -335,7 +335,7 @@ var KnownSettings = []Setting{
 		Tasks:   Replaced,
 	},
 	{
-		Label: HostIPLabel, Value: "IP addresses of nodes, such as 127.0.0.1, or an address for each port, such as 127.0.0.1:5432,192.0.2.7:53/udp",
+		Label: HostIPLabel, Value: "IP addresses of nodes, such as 127.0.0.1, or an address for each port or range, such as 127.0.0.1:5432,192.0.2.7:10000-20000/udp",
 		Meaning: "published ports are open only on these IP addresses, on the nodes that have them; " +
 			"127.0.0.1 allows connections only from the node itself, and 0.0.0.0 says that a port is public on purpose",
 		read:  func(v string, _ *Settings) error { _, err := ParseHostIPs(v); return err },

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 )
 
 // ExposedPort is a placeholder for the only TCP port that a task's image exposes. The actual port number is
@@ -54,15 +56,19 @@ func (l *Listening) Equal(o *Listening) bool {
 
 // MissingPorts returns the ports on which a task must accept connections and does not.
 func (t *Task) MissingPorts() (missing []uint16) {
-	if t.Listening == nil {
+	if t.Listening == nil || len(t.MustListen) == 0 {
 		return nil
 	}
+	var closedRoutes []uint16
+	if route := t.Listening.Route; route != nil && route.Overdue {
+		closedRoutes = route.Closed
+	}
+	closed := sets.Of(t.Listening.Closed, closedRoutes)
 	for _, p := range t.MustListen {
 		if p == ExposedPort {
 			p = t.Exposed
 		}
-		route := t.Listening.Route
-		if slices.Contains(t.Listening.Closed, p) || route != nil && route.Overdue && slices.Contains(route.Closed, p) {
+		if closed[p] {
 			missing = append(missing, p)
 		}
 	}
@@ -73,25 +79,16 @@ func (t *Task) MissingPorts() (missing []uint16) {
 // published ports and the ports of its reverse proxy routes. A service that can scale to zero has at least
 // the port that its image exposes, because a client waits for the service's first task.
 func ClientPorts(spec *swarm.ServiceSpec) (ports []uint16) {
-	add := func(p uint16) {
-		if !slices.Contains(ports, p) {
-			ports = append(ports, p)
+	for _, p := range PortsOf(spec) {
+		if (p.Protocol == swarm.PortConfigProtocolTCP || p.Protocol == "") && p.TargetPort != 0 {
+			ports = append(ports, uint16(p.TargetPort))
 		}
 	}
-	if spec.EndpointSpec != nil {
-		for _, p := range spec.EndpointSpec.Ports {
-			if (p.Protocol == swarm.PortConfigProtocolTCP || p.Protocol == "") && p.TargetPort != 0 {
-				add(uint16(p.TargetPort))
-			}
-		}
-	}
-	for _, p := range routedPorts(spec) {
-		add(p)
-	}
+	ports = append(ports, routedPorts(spec)...)
 	if len(ports) == 0 && canScaleToZero(spec.Labels) {
-		add(ExposedPort)
+		return []uint16{ExposedPort}
 	}
-	return ports
+	return sets.Unique(ports)
 }
 
 // routedPorts returns the ports of a service's HTTP routes.
@@ -105,28 +102,28 @@ func routedPorts(spec *swarm.ServiceSpec) []uint16 {
 	return []uint16{ExposedPort}
 }
 
-// FormerPorts returns the container ports that had the same purpose before a service update as the given port
-// has after the update. These are the same port number, the old targets of the same published port, and the
-// old ports of the reverse proxy routes if the given port serves a route.
-func FormerPorts(port uint16, now, before *swarm.ServiceSpec) []uint16 {
-	former := []uint16{port}
+// FormerPorts returns, for each container port after a service update, the other container ports that had the same
+// purpose before the update. These are the old targets of the same published port, and the old ports of the reverse proxy
+// routes if the port serves a route. before may be nil.
+func FormerPorts(now, before *swarm.ServiceSpec) map[uint16][]uint16 {
 	if before == nil {
-		return former
+		return nil
 	}
-	if slices.Contains(routedPorts(now), port) {
-		former = append(former, routedPorts(before)...)
+	former := map[uint16][]uint16{}
+	for _, port := range routedPorts(now) {
+		former[port] = routedPorts(before)
 	}
-	if now.EndpointSpec == nil || before.EndpointSpec == nil {
-		return former
+	type published struct {
+		protocol swarm.PortConfigProtocol
+		port     uint32
 	}
-	for _, p := range now.EndpointSpec.Ports {
-		if uint16(p.TargetPort) != port || p.PublishedPort == 0 {
-			continue
-		}
-		for _, was := range before.EndpointSpec.Ports {
-			if was.PublishedPort == p.PublishedPort && was.Protocol == p.Protocol {
-				former = append(former, uint16(was.TargetPort))
-			}
+	targets := map[published]uint16{}
+	for _, p := range PortsOf(before) {
+		targets[published{p.Protocol, p.PublishedPort}] = uint16(p.TargetPort)
+	}
+	for _, p := range PortsOf(now) {
+		if was, ok := targets[published{p.Protocol, p.PublishedPort}]; ok && p.PublishedPort != 0 {
+			former[uint16(p.TargetPort)] = append(former[uint16(p.TargetPort)], was)
 		}
 	}
 	return former

@@ -57,7 +57,7 @@ func TestFormerPorts(t *testing.T) {
 		{"routes lead to another port", specOf("shoal.http=a.test shoal.http.port=3000"), specOf("shoal.http=a.test"), 3000, []uint16{3000, ExposedPort}},
 		{"routes are new", specOf("shoal.http=a.test"), specOf("", port(8080, 80)), ExposedPort, []uint16{ExposedPort}},
 	} {
-		if got := FormerPorts(c.port, c.now, c.before); !slices.Equal(got, c.want) {
+		if got := append([]uint16{c.port}, FormerPorts(c.now, c.before)[c.port]...); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

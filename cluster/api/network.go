@@ -261,7 +261,7 @@ type Backend struct {
 	// IPv4Only lists the target ports of published ports on which the task listens with IPv4 only, although
 	// it has an IPv6 address. It is copied from the task's Listening field.
 	IPv4Only []SocketPort `json:",omitempty"`
-	// FormerPorts lists the published ports that reach the task on their former targets. Read it with TargetOf.
+	// FormerPorts lists the published ports that reach the task on their former targets.
 	FormerPorts []Port `json:",omitempty"`
 	// Zone is the value that the task's node has for the node label named in Endpoint.Prefer.
 	Zone string `json:",omitempty"`

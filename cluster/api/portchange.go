@@ -1,9 +1,9 @@
 package api
 
 import (
-	"slices"
-
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 )
 
 // PortChange marks a service whose published TCP ports have other targets than before. The orchestrator runs an update
@@ -13,14 +13,15 @@ type PortChange struct {
 	Former []Port
 }
 
-// TargetOf returns the target of a TCP port that the service publishes through the routing mesh, or 0.
-func (s *Service) TargetOf(published uint16) uint16 {
+// TCPTargets returns the targets of the TCP ports that the service publishes through the routing mesh, by published port.
+func (s *Service) TCPTargets() map[uint16]uint16 {
+	targets := map[uint16]uint16{}
 	for _, p := range s.Endpoint.Ports {
-		if p.PublishedPort == uint32(published) && p.Protocol == swarm.PortConfigProtocolTCP && p.PublishMode != swarm.PortConfigPublishModeHost {
-			return uint16(p.TargetPort)
+		if p.Protocol == swarm.PortConfigProtocolTCP && p.PublishMode != swarm.PortConfigPublishModeHost {
+			targets[uint16(p.PublishedPort)] = uint16(p.TargetPort)
 		}
 	}
-	return 0
+	return targets
 }
 
 // FormerPortsOf returns the published ports that still reach a task on their former targets. These are the ports on
@@ -29,25 +30,38 @@ func (s *Service) FormerPortsOf(t *Task) (former []Port) {
 	if s.PortChange == nil {
 		return nil
 	}
+	targets, open := s.TCPTargets(), t.OpenPorts()
 	for _, p := range s.PortChange.Former {
-		if !t.ListensOn(s.TargetOf(p.Published)) && (t.Revision != s.Revision || t.ListensOn(p.Target)) {
+		if !open[targets[p.Published]] && (t.Revision != s.Revision || open[p.Target]) {
 			former = append(former, p)
 		}
 	}
 	return former
 }
 
-// ListensOn reports whether the task is known to accept connections on a TCP port.
-func (t *Task) ListensOn(port uint16) bool {
-	return t.Listening != nil && slices.Contains(t.Listening.Open, port)
+// OpenPorts returns the TCP ports on which the task is known to accept connections.
+func (t *Task) OpenPorts() map[uint16]bool {
+	if t.Listening == nil {
+		return nil
+	}
+	return sets.Of(t.Listening.Open)
 }
 
-// TargetOf returns the port on which the backend gets the connections to a published port.
-func (b *Backend) TargetOf(p Port) uint16 {
-	for _, former := range b.FormerPorts {
-		if former.Published == p.Published && former.Protocol == p.Protocol {
-			return former.Target
-		}
+// FormerTargets returns the targets of FormerPorts, by published TCP port.
+func (e *Endpoint) FormerTargets() map[uint16]uint16 { return targetsOf(e.FormerPorts) }
+
+// Targets returns the former targets by published TCP port. c may be nil.
+func (c *PortChange) Targets() map[uint16]uint16 {
+	if c == nil {
+		return nil
 	}
-	return p.Target
+	return targetsOf(c.Former)
+}
+
+func targetsOf(ports []Port) map[uint16]uint16 {
+	targets := map[uint16]uint16{}
+	for _, p := range ports {
+		targets[p.Published] = p.Target
+	}
+	return targets
 }

@@ -2,14 +2,15 @@ package api
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/docker/docker/api/types/swarm"
 )
+
+// MaxPorts is the number of ports that a service can publish. Docker's API has one item for each port of a range, and
+// that many fit into MaxBody.
+const MaxPorts = 40_000
 
 // ComparePorts defines a sort order for published ports, so that lists of ports can be compared. The order of
 // ports in a spec has no meaning, and the Docker CLI has changed it between versions.
@@ -87,117 +88,92 @@ func (s *Service) WebPorts() (out []uint16) {
 	return out
 }
 
-// HostIPLabel is the service label that lists the node IP addresses to which the service's published ports
-// are bound. Docker's service spec has no field for this setting.
-const HostIPLabel = SettingPrefix + "host-ip"
-
-// HostIP is an IP address to which a published port is bound. An entry without a port applies to all ports
-// that no other entry names.
-type HostIP struct {
-	Addr     netip.Addr
-	Port     uint16 `json:",omitempty"`
-	Protocol string `json:",omitempty"` // Protocol is the protocol of Port.
-}
-
-// String formats the entry in the syntax of HostIPLabel.
-func (h HostIP) String() string {
-	if h.Port == 0 {
-		return h.Addr.String()
-	}
-	text := netip.AddrPortFrom(h.Addr, h.Port).String()
-	if h.Protocol != "tcp" {
-		text += "/" + h.Protocol
-	}
-	return text
-}
-
-// HostIPs are the entries of a HostIPLabel.
-type HostIPs []HostIP
-
-// ParseHostIPs parses the value of HostIPLabel.
-func ParseHostIPs(label string) (HostIPs, error) {
-	if label == "" {
-		return nil, nil
-	}
-	var out HostIPs
-	for entry := range strings.SplitSeq(label, ",") {
-		entry = strings.TrimSpace(entry)
-		if a, err := netip.ParseAddr(strings.Trim(entry, "[]")); err == nil {
-			out = append(out, HostIP{Addr: a.Unmap()})
-			continue
-		}
-		at, protocol, named := strings.Cut(entry, "/")
-		if !named {
-			protocol = "tcp"
-		}
-		p, err := netip.ParseAddrPort(at)
-		if err != nil || p.Port() == 0 || !slices.Contains([]string{"tcp", "udp", "sctp"}, protocol) {
-			return nil, fmt.Errorf("%q is neither an IP address nor an IP address with a port", entry)
-		}
-		out = append(out, HostIP{p.Addr().Unmap(), p.Port(), protocol})
-	}
-	return out, nil
-}
-
-// String formats the entries in the syntax of HostIPLabel.
-func (h HostIPs) String() string {
-	var all []string
-	for _, e := range h {
-		all = append(all, e.String())
-	}
-	return strings.Join(all, ",")
-}
-
-// Of returns the sorted IP addresses to which a published port is bound. It returns nil if the port is bound
-// to all IP addresses.
-func (h HostIPs) Of(protocol string, published uint16) []netip.Addr {
-	var own, rest []netip.Addr
-	for _, e := range h {
-		switch {
-		case e.Port == 0:
-			rest = append(rest, e.Addr)
-		case e.Port == published && e.Protocol == protocol:
-			own = append(own, e.Addr)
-		}
-	}
-	if own == nil {
-		own = rest
-	}
-	if slices.ContainsFunc(own, netip.Addr.IsUnspecified) {
-		return nil
-	}
-	slices.SortFunc(own, netip.Addr.Compare)
-	return slices.Compact(own)
-}
-
-// Restrict reports whether an entry names a specific IP address, and not 0.0.0.0.
-func (h HostIPs) Restrict() bool {
-	return slices.ContainsFunc(h, func(e HostIP) bool { return !e.Addr.IsUnspecified() })
-}
-
-// Covers reports whether the user has chosen an IP address for a port. That includes 0.0.0.0, which says that the port is
-// public on purpose.
-func (h HostIPs) Covers(p swarm.PortConfig) bool {
-	protocol := string(cmp.Or(p.Protocol, swarm.PortConfigProtocolTCP))
-	return slices.ContainsFunc(h, func(e HostIP) bool {
-		return e.Port == 0 || uint32(e.Port) == p.PublishedPort && e.Protocol == protocol
-	})
-}
-
-// HostIPsOf returns the HostIPLabel entries from a service's labels. The label was validated when the service
-// was stored.
-func HostIPsOf(labels map[string]string) HostIPs {
-	all, _ := ParseHostIPs(labels[HostIPLabel])
-	return all
-}
-
 // Name formats the port for messages, as in 127.0.0.1:5432/tcp, or 5432/tcp if the port is bound to all IP addresses.
-func (p Port) Name() string {
-	name := strconv.Itoa(int(p.Published)) + "/" + p.Protocol
-	if len(p.HostIPs) == 0 {
+func (p Port) Name() string { return PortRun{Port: p, Count: 1}.Name() }
+
+// PortRun is a range of published ports that starts with Port. The target ports are consecutive, too.
+type PortRun struct {
+	Port
+	Count int
+}
+
+// Name is like Port.Name, as in 10000-20000/udp.
+func (r PortRun) Name() string {
+	name := r.PublishedRange().String() + "/" + r.Protocol
+	if len(r.HostIPs) == 0 {
 		return name
 	}
-	return p.HostIPs[0].String() + ":" + name
+	return r.HostIPs[0].String() + ":" + name
+}
+
+// PublishedRange returns the published ports. They are 0 until the cluster has chosen them.
+func (r PortRun) PublishedRange() PortRange {
+	if r.Published == 0 {
+		return PortRange{}
+	}
+	return PortRange{First: r.Published, Last: r.Published + uint16(r.Count-1)}
+}
+
+// TargetRange returns the target ports.
+func (r PortRun) TargetRange() PortRange {
+	return PortRange{First: r.Target, Last: r.Target + uint16(r.Count-1)}
+}
+
+// minPortRun is the length from which messages name a range. Fewer consecutive ports usually have different purposes.
+const minPortRun = 5
+
+// PortRuns returns a service's ports for messages, with one item for each range. bound may be nil.
+func PortRuns(configs []swarm.PortConfig, bound HostIPs) []PortRun {
+	ports := make([]Port, len(configs))
+	for i, config := range configs {
+		p := Port{Protocol: string(config.Protocol), Target: uint16(config.TargetPort), Published: uint16(config.PublishedPort)}
+		p.HostIPs = bound.Of(p.Protocol, p.Published)
+		ports[i] = p
+	}
+	return RunsOf(ports)
+}
+
+// RunsOf returns one item for each range of ports.
+func RunsOf(ports []Port) (runs []PortRun) {
+	// Ranges of different protocols alternate in a sorted list, so each protocol has its own last run.
+	last := map[string]int{}
+	for _, p := range ports {
+		if i, ok := last[p.Protocol]; ok && runs[i].continuesWith(p) {
+			runs[i].Count++
+			continue
+		}
+		last[p.Protocol] = len(runs)
+		runs = append(runs, PortRun{Port: p, Count: 1})
+	}
+	return splitShortRuns(runs)
+}
+
+func (r PortRun) continuesWith(p Port) bool {
+	next := r.at(r.Count)
+	return p.Target == next.Target && p.Published == next.Published && slices.Equal(p.HostIPs, r.HostIPs)
+}
+
+// at returns the port at an index of the run.
+func (r PortRun) at(i int) Port {
+	p := r.Port
+	p.Target += uint16(i)
+	if p.Published != 0 {
+		p.Published += uint16(i)
+	}
+	return p
+}
+
+func splitShortRuns(runs []PortRun) (out []PortRun) {
+	for _, r := range runs {
+		if r.Count >= minPortRun {
+			out = append(out, r)
+			continue
+		}
+		for i := range r.Count {
+			out = append(out, PortRun{Port: r.at(i), Count: 1})
+		}
+	}
+	return out
 }
 
 // Overlaps reports whether two published ports conflict, so that they cannot both be open on the same node.

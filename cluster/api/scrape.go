@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 )
 
 // These are the labels that existing stack files use to mark services for scraping by Prometheus.
@@ -84,11 +85,11 @@ func (s Scrape) Ports(spec *swarm.ServiceSpec) []uint16 {
 // PublishedTCPTargets returns the TCP ports inside the containers that a service publishes.
 func PublishedTCPTargets(spec *swarm.ServiceSpec) (ports []uint16) {
 	for _, p := range PortsOf(spec) {
-		if p.Protocol == swarm.PortConfigProtocolTCP && !slices.Contains(ports, uint16(p.TargetPort)) {
+		if p.Protocol == swarm.PortConfigProtocolTCP {
 			ports = append(ports, uint16(p.TargetPort))
 		}
 	}
-	return ports
+	return sets.Unique(ports)
 }
 
 // IngressScrapePorts returns the ports of a service that other stacks may scrape over the ingress network. It leaves out
@@ -114,7 +115,7 @@ func IngressScrapePorts(spec *swarm.ServiceSpec, exposed func() []uint16) []uint
 	if mayGuardRoutes(spec.Labels) {
 		restricted = slices.Concat(restricted, HTTPPorts(spec.Labels), portsOfEntries(spec.Labels[HTTPLabel]), exposed())
 	}
-	return slices.DeleteFunc(ports, func(port uint16) bool { return slices.Contains(restricted, port) && !slices.Contains(public, port) })
+	return sets.Without(ports, sets.Without(restricted, public))
 }
 
 // portsOfEntries returns the ports in a value of HTTPLabel, such as "admin.example.com to port 9000".

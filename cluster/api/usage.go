@@ -64,8 +64,10 @@ type TaskSample struct {
 
 // PortSample holds the traffic metrics of a published port on one node.
 type PortSample struct {
-	Protocol    string
-	Port        uint16
+	Protocol string
+	Port     uint16
+	// LastPort is set if the sample is the sum for a range of ports that begins with Port.
+	LastPort    uint16 `json:",omitempty"`
 	Service     string // Service is the name of the service that publishes the port.
 	Connections uint64 // Connections is the number of open connections.
 	// Untracked is true if the number of open connections is unknown.

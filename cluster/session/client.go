@@ -180,7 +180,6 @@ func (c *Client) session(ctx context.Context, connected func()) error {
 // write sends the node's frames to the leader.
 func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-chan timing, replacement <-chan []byte) error {
 	out := bufio.NewWriter(w)
-	enc := json.NewEncoder(out)
 	ticker := time.NewTicker(timing{period: defaultHeartbeat}.interval())
 	defer ticker.Stop()
 	c.ready.Notify()
@@ -211,7 +210,11 @@ func (c *Client) write(ctx context.Context, w io.Writer, has *digest, beats <-ch
 			if r.metered && frames[i].Renew != nil {
 				answer.within(timing{period: r.period}.leaderTimeout() + c.cfg.Link().Stall(sessionLosses))
 			}
-			if err := enc.Encode(&frames[i]); err != nil {
+			text, err := appendFrame(out.AvailableBuffer(), &frames[i])
+			if err != nil {
+				return err
+			}
+			if _, err := out.Write(append(text, '\n')); err != nil {
 				return err
 			}
 		}

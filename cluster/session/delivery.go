@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
 	"github.com/shoal-cluster/shoal/cluster/spool"
 )
 
@@ -197,7 +196,7 @@ func encode(frames ...leaderFrame) []byte {
 }
 
 func encodeTo(b *bytes.Buffer, f *leaderFrame) {
-	text, err := leanjson.Append(b.AvailableBuffer(), f)
+	text, err := appendFrame(b.AvailableBuffer(), f)
 	if err != nil {
 		panic("session: " + err.Error()) // This cannot happen, because all values of the frame types can be represented in JSON.
 	}

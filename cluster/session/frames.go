@@ -20,8 +20,8 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 )
 
 // maxFrame is the maximum size of a frame in bytes. The largest possible object is one raft entry (512 KiB).
@@ -257,6 +257,12 @@ type Hello struct {
 // nodeBeat is the encoded heartbeat of a node, which is the frame that the leader reads most often.
 var nodeBeat = []byte(`{"Beat":true}`)
 
+// appendFrame appends the JSON of a frame. Older nodes cannot read ranges of ports, so a frame has them only if it would
+// otherwise be too large for any node.
+func appendFrame(out []byte, frame any) ([]byte, error) {
+	return rangejson.Append(out, frame, maxFrame-len("\n"))
+}
+
 // frameReader reads frames of bounded size.
 type frameReader struct{ s *bufio.Scanner }
 
@@ -278,7 +284,7 @@ func (f *frameReader) next(v any) error {
 		n.Beat = true
 		return nil
 	}
-	if err := leanjson.Unmarshal(f.s.Bytes(), v); err != nil {
+	if err := rangejson.Unmarshal(f.s.Bytes(), v); err != nil {
 		return fmt.Errorf("decode frame: %w", err)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 )
 
 // decodeTxn decodes a raft log entry. The standard JSON decoder would read each object three times, so the
@@ -129,7 +129,7 @@ func (s specs) decode(t *rows, raw []byte) (api.Object, error) {
 		*spec = *known
 		return o, nil
 	}
-	if err := leanjson.Unmarshal(text, spec); err != nil {
+	if err := rangejson.Unmarshal(text, spec); err != nil {
 		return nil, fmt.Errorf("decode spec of %s: %w", t.kind, err)
 	}
 	s[string(text)] = spec

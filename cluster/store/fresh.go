@@ -11,11 +11,14 @@ import (
 // buffered objects.
 const maxFresh = 8
 
+// maxFreshKeys is how many keys a buffered object may have in an index, because each lookup computes them again.
+const maxFreshKeys = 64
+
 // add writes an object to the table within a transaction. Unlike put, it delays inserting the object into the
 // B-trees. Most transactions never look up their own writes in an index, and so avoid copying B-tree nodes.
 func (r *rows) add(o api.Object) error {
 	unique := slices.ContainsFunc(r.indexes, func(x index) bool { return x.unique })
-	if o.Kind() != r.kind || unique && (len(r.fresh) >= maxFresh || !r.unrelated(o)) {
+	if o.Kind() != r.kind || unique && (len(r.fresh) >= maxFresh || hasManyKeys(o) || !r.unrelated(o)) {
 		r.flushFresh()
 		return r.put(o)
 	}
@@ -24,6 +27,12 @@ func (r *rows) add(o api.Object) error {
 	}
 	r.fresh[o.GetMeta().ID] = o
 	return nil
+}
+
+// hasManyKeys reports whether an object is a service with too many ports to be buffered.
+func hasManyKeys(o api.Object) bool {
+	s, ok := o.(*api.Service)
+	return ok && len(s.Endpoint.Ports) > maxFreshKeys
 }
 
 // count returns the number of objects.

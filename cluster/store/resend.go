@@ -44,7 +44,7 @@ func (tx *Tx) resend(kind Kind, id string) error {
 	if !exists {
 		return nil
 	}
-	raw, err := encode(o)
+	raw, err := tx.encode(o)
 	if err != nil {
 		return fmt.Errorf("encode %s %s: %w", kind.Name, id, err)
 	}
@@ -65,7 +65,7 @@ func (s *Store) replaceCopy(c Change, sent api.Object) (was api.Object, err erro
 	if !exists {
 		return nil, nil
 	}
-	if own, err := encode(old); err != nil || bytes.Equal(own, c.Object) {
+	if own, err := s.live.encode(old); err != nil || bytes.Equal(own, c.Object) {
 		return nil, err
 	}
 	*sent.GetMeta() = *old.GetMeta()

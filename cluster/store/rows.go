@@ -10,7 +10,8 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 )
 
 // rows is an untyped table, for code that knows the kind of object only at run time.
@@ -115,15 +116,17 @@ func (r *rows) put(o api.Object) error {
 		if replaced {
 			had = r.indexes[i].keys(old)
 		}
+		if slices.Equal(had, keys) {
+			continue
+		}
+		if len(had) > 0 {
+			had, keys = sets.Without(had, keys), sets.Without(keys, had)
+		}
 		for _, key := range had {
-			if !slices.Contains(keys, key) {
-				r.entries[i].Delete(entry{key, id})
-			}
+			r.entries[i].Delete(entry{key, id})
 		}
 		for _, key := range keys {
-			if !slices.Contains(had, key) {
-				r.entries[i].Set(entry{key, id})
-			}
+			r.entries[i].Set(entry{key, id})
 		}
 	}
 	return nil
@@ -169,7 +172,7 @@ func (r *rows) remove(id string) {
 
 func (r *rows) decode(raw []byte) (api.Object, error) {
 	o := r.blank()
-	if err := leanjson.Unmarshal(raw, o); err != nil {
+	if err := rangejson.Unmarshal(raw, o); err != nil {
 		return nil, fmt.Errorf("decode %s: %w", r.kind, err)
 	}
 	return o, nil

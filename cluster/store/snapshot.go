@@ -12,7 +12,6 @@ import (
 	"sync"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
 )
 
 // A snapshot is a stream of JSON values: a header, every object, and an end marker with the number of
@@ -52,7 +51,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	for o := range v.Objects() {
 		var err error
 		line = append(append(append(line[:0], lineKind...), o.Kind()...), lineObject...)
-		if line, err = leanjson.Append(line, o); err == nil {
+		if line, err = v.appendObject(line, o); err == nil {
 			line = append(line, lineEnd...)
 			_, err = b.Write(line)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/leanjson"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 )
 
 // Op is the operation of a Change.
@@ -142,7 +143,7 @@ func (tx *Tx) Put(o api.Object) error {
 	if err := put(o); err != nil {
 		return err
 	}
-	raw, err := encode(o)
+	raw, err := tx.encode(o)
 	if err != nil {
 		return fmt.Errorf("encode %s %s: %w", o.Kind(), o.GetMeta().ID, err)
 	}
@@ -151,12 +152,23 @@ func (tx *Tx) Put(o api.Object) error {
 }
 
 // encode returns an object in JSON.
-func encode(o api.Object) ([]byte, error) {
+func (v *View) encode(o api.Object) ([]byte, error) {
 	buffer := buffers.Get().(*[]byte)
 	defer buffers.Put(buffer)
-	text, err := leanjson.Append((*buffer)[:0], o)
+	text, err := v.appendObject((*buffer)[:0], o)
 	*buffer = text
 	return bytes.Clone(text), err
+}
+
+// maxWithoutRanges is the size above which an object's ports are stored as ranges. That takes a slower encoder.
+const maxWithoutRanges = 16 << 10
+
+// appendObject appends the JSON of an object in a form that every manager can read.
+func (v *View) appendObject(out []byte, o api.Object) ([]byte, error) {
+	if v.DataVersion() < api.Version07 {
+		return leanjson.Append(out, o)
+	}
+	return rangejson.Append(out, o, maxWithoutRanges)
 }
 
 // buffers is a pool of buffers for encoding JSON whose length is not known in advance.

@@ -125,7 +125,8 @@ func addressesOf(s api.ServiceOverview, host string, bound api.HostIPs) (out []a
 	}
 	for _, port := range s.Ports {
 		digits, protocol, _ := strings.Cut(port, "/")
-		number, _ := strconv.ParseUint(digits, 10, 16)
+		first, _, _ := strings.Cut(digits, "-") // All ports of a range have the same IP addresses.
+		number, _ := strconv.ParseUint(first, 10, 16)
 		text := strings.TrimSuffix(port, "/tcp")
 		ips := bound.Of(protocol, uint16(number))
 		if len(ips) == 0 {
@@ -145,7 +146,7 @@ func addressesOf(s api.ServiceOverview, host string, bound api.HostIPs) (out []a
 // portLink returns the URL for a published port such as 8080/tcp. It returns "" if a browser cannot open the port.
 func portLink(host, port string) string {
 	number, protocol, _ := strings.Cut(port, "/")
-	if protocol != "tcp" || host == "" {
+	if protocol != "tcp" || host == "" || strings.Contains(number, "-") {
 		return ""
 	}
 	if number == "443" {

@@ -22,6 +22,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/membership"
 	"github.com/shoal-cluster/shoal/internal/metrics"
 	"github.com/shoal-cluster/shoal/internal/nodenet"
+	"github.com/shoal-cluster/shoal/network/netkit"
 	"github.com/shoal-cluster/shoal/service/stacks/executor"
 	"github.com/shoal-cluster/shoal/task"
 	"github.com/shoal-cluster/shoal/task/builder"
@@ -180,6 +181,7 @@ func (a *assembly) addRemote() {
 		Engine:       a.engine,
 		State:        a.state.Load,
 		PortOwner:    portOwnerOutsideMesh(a.mesh.ServesIPv6, a.mesh.user, a.mesh.http),
+		SocketPorts:  netkit.SocketPorts,
 		Listeners:    listenersOutside(a.platform, a.mesh.ServesIPv6, a.mesh.user),
 		Usage:        a.local.usage,
 		FileSystem:   a.disk.measure,
@@ -295,7 +297,7 @@ func (a *assembly) doctorFacts() *collect.Node {
 		InUse:        a.local.inUse,
 		Floating:     a.local.floating,
 		Containers:   a.engine.Tasks.List,
-		HeldBy:       a.remote.HeldBy,
+		PortOwners:   a.remote.PortOwners,
 		FileSystem:   a.disk.measureFullest,
 		DiskUses:     a.engine.Disk.DiskUses,
 		ImagesStuck:  a.local.images.Stuck,

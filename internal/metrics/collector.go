@@ -123,7 +123,8 @@ func (s sink) node(u *api.NodeUsage) {
 }
 
 func (s sink) port(p *api.PortSample) {
-	labels := []string{"port", strconv.Itoa(int(p.Port)), "protocol", p.Protocol, "service", p.Service}
+	ports := api.PortRange{First: p.Port, Last: max(p.Port, p.LastPort)}
+	labels := []string{"port", ports.String(), "protocol", p.Protocol, "service", p.Service}
 	if !p.Untracked {
 		s.gauge("shoal_port_connections", "Open connections through this node to a published port, from connection tracking.", float64(p.Connections), labels...)
 	}

@@ -65,6 +65,15 @@ func (s socket) receives(a netip.Addr) bool {
 	return at == a || at == netip.IPv6Unspecified() || at.IsUnspecified() && a.Is4()
 }
 
+// SocketPorts returns the ports of all listening sockets of a protocol on this host, whatever their IP address.
+func SocketPorts(protocol string) (ports []uint16, err error) {
+	sockets, err := listeningSockets(protocol)
+	for _, s := range sockets {
+		ports = append(ports, s.addr.Port())
+	}
+	return ports, err
+}
+
 // HeldPorts returns, sorted, the ports that are in use on this host for the given IP versions. These are the
 // ports for which PortOwner or IPv6PortOwner finds an owner.
 func HeldPorts(protocol string, families ...Family) (ports []uint16, err error) {

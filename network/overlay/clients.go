@@ -257,10 +257,11 @@ func publishedPorts(state *api.NodeState, service string) (out []ServicePort) {
 		return nil
 	}
 	ports := slices.Clone(e.Ports)
-	for _, former := range e.FormerPorts { // Old tasks still get connections on these targets.
-		if i := slices.IndexFunc(e.Ports, func(p api.Port) bool { return p.Published == former.Published && p.Protocol == former.Protocol }); i >= 0 {
-			former.HostIPs = e.Ports[i].HostIPs
-			ports = append(ports, former)
+	formerTargets := e.FormerTargets()
+	for _, p := range e.Ports {
+		if target, ok := formerTargets[p.Published]; ok && p.Protocol == "tcp" { // Old tasks still get connections on this target.
+			p.Target = target
+			ports = append(ports, p)
 		}
 	}
 	if e.Canary != nil {

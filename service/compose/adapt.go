@@ -22,8 +22,8 @@ type adapter struct {
 	done   map[*yaml.Node]bool
 }
 
-// sets are the Compose list fields in which empty and duplicate entries have no effect.
-var sets = []string{
+// setFields are the Compose list fields in which empty and duplicate entries have no effect.
+var setFields = []string{
 	"services.*.extra_hosts", "services.*.environment", "services.*.labels", "services.*.deploy.labels", "services.*.sysctls",
 	"services.*.cap_add", "services.*.cap_drop", "services.*.dns", "services.*.dns_search", "services.*.dns_opt",
 	"services.*.ports", "services.*.networks", "services.*.group_add", "services.*.deploy.placement.constraints", "services.*.depends_on",
@@ -66,7 +66,7 @@ func (a adapter) walk(n *yaml.Node, pattern string) {
 			a.walk(child, pattern)
 		}
 	case yaml.SequenceNode:
-		if slices.Contains(sets, pattern) {
+		if slices.Contains(setFields, pattern) {
 			// docker stack deploy keeps duplicate placement constraints.
 			n.Content = a.distinct(n.Content, pattern == "services.*.deploy.placement.constraints")
 		}

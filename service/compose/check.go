@@ -252,7 +252,7 @@ func (c *checker) entry(s *source, key, value *yaml.Node, path, pattern string) 
 		}
 		return false
 	}
-	return c.table.parent[q] || pairs[q] != "" || slices.Contains(sets, q) || q == "services.*.volumes"
+	return c.table.parent[q] || pairs[q] != "" || slices.Contains(setFields, q) || q == "services.*.volumes"
 }
 
 // hasNoEffect reports whether a YAML value has no effect, such as "privileged: false".

@@ -10,6 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 )
 
 // hostIPs returns the value of the label that restricts a service's published ports to specific host IP
@@ -40,15 +41,13 @@ func (c converter) hostIPs(path string, s types.ServiceConfig) (label string, wr
 			chosen = p.HostIP
 		}
 		for n := first; n <= last && n != 0; n++ {
-			is := api.HostIP{Addr: addr, Port: uint16(n), Protocol: strings.ToLower(p.Protocol)}
-			if c.checker.merged[path+".ports"] { // A port in a later Compose file replaces the same port from an earlier file.
-				entries = slices.DeleteFunc(entries, func(o api.HostIP) bool { return o.Port == is.Port && o.Protocol == is.Protocol })
-			}
-			if addr.IsValid() && !(addr.IsUnspecified() && slices.Contains(entries, is)) {
-				entries = append(entries, is)
-			}
+			entries = append(entries, api.HostIP{Addr: addr, Port: uint16(n), Protocol: strings.ToLower(p.Protocol)})
 		}
 	}
+	if c.checker.merged[path+".ports"] { // A port in a later Compose file replaces the same port from an earlier file.
+		entries = lastOfEachPort(entries, func(e api.HostIP) api.SocketPort { return api.SocketPort{Protocol: e.Protocol, Number: e.Port} })
+	}
+	entries = slices.DeleteFunc(sets.Unique(entries), func(e api.HostIP) bool { return !e.Addr.IsValid() })
 	switch {
 	case wrong != nil || len(ports) == 0:
 		return "", wrong
@@ -60,11 +59,11 @@ func (c converter) hostIPs(path string, s types.ServiceConfig) (label string, wr
 		return "", c.checker.errorAt(path+".ports", "a port on host IP address %s has no published port number, which is "+
 			"required when other ports of the service use a different IP address: set a published port number", chosen)
 	}
-	return entries.String(), nil
+	return entries.Joined().String(), nil
 }
 
 // needsAddress reports whether a deployment may refuse a port that does not name its IP address: a TCP port of a database,
-// or of a service with routes. For other ports, 0.0.0.0 says nothing, and long ranges would fill the label.
+// or of a service with routes. For other ports, 0.0.0.0 says nothing.
 func needsAddress(s types.ServiceConfig, p types.ServicePortConfig) bool {
 	labels := copied(s.Deploy).Labels
 	hasRoutes := api.OnIngress(labels) || api.ForTraefik(labels)

@@ -55,7 +55,7 @@ func (c *checker) entries(s *source, list *yaml.Node, path, pattern string) {
 		case isPair && n.Kind == yaml.MappingNode && len(n.Content) >= 2:
 			c.addValueFinding(s, child, at, Refused, "a list item cannot be a mapping here: write %q, or remove the dashes to turn the list "+
 				"into a mapping", n.Content[0].Value+between+follow(n.Content[1]).Value)
-		case n.Kind == yaml.ScalarNode && text == "" && slices.Contains(sets, pattern):
+		case n.Kind == yaml.ScalarNode && text == "" && slices.Contains(setFields, pattern):
 			c.addValueFinding(s, child, at, Warned, "the list entry is empty and is ignored")
 		case pattern == "services.*.ports" && n.Kind == yaml.ScalarNode:
 			c.port(s, child, at, text)

@@ -38,6 +38,12 @@ func withoutOverride(ctx context.Context, details types.ConfigDetails, in Input,
 	return model
 }
 
+// writtenPort identifies an entry of a service's ports.
+type writtenPort struct {
+	hostIP, published, protocol string
+	target                      uint32
+}
+
 // noteOverridePorts sets the OverridePorts of a stack. Ports on a loopback address are not open to other machines.
 func (c converter) noteOverridePorts(out *Stack, written *types.Project) {
 	if c.withoutOverride == nil {
@@ -45,13 +51,14 @@ func (c converter) noteOverridePorts(out *Stack, written *types.Project) {
 	}
 	without := c.withoutOverride.AllServices()
 	for _, key := range written.ServiceNames() {
+		had := map[writtenPort]bool{}
+		for _, p := range without[key].Ports {
+			had[writtenPort{p.HostIP, p.Published, p.Protocol, p.Target}] = true
+		}
 		for _, p := range written.Services[key].Ports {
-			isSame := func(had types.ServicePortConfig) bool {
-				return had.Target == p.Target && had.Published == p.Published && had.Protocol == p.Protocol && had.HostIP == p.HostIP
-			}
 			addr, _ := netip.ParseAddr(strings.Trim(p.HostIP, "[]")) // The conversion has checked the address and the range.
 			first, _, _ := publishedRange(p.Published)
-			if addr.IsLoopback() || slices.ContainsFunc(without[key].Ports, isSame) {
+			if addr.IsLoopback() || had[writtenPort{p.HostIP, p.Published, p.Protocol, p.Target}] {
 				continue
 			}
 			port := swarm.PortConfig{TargetPort: p.Target, PublishedPort: uint32(first), Protocol: swarm.PortConfigProtocol(p.Protocol)}

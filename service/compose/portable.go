@@ -10,6 +10,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // YAML returns the project as a single Compose file that has the same meaning for docker stack deploy. The
@@ -242,16 +244,17 @@ func splitPortRanges(ports []any, merged bool) (list []any) {
 		for n := first; n <= last; n++ {
 			one := maps.Clone(port)
 			one["published"] = int(n)
-			if merged {
-				list = slices.DeleteFunc(list, func(o any) bool {
-					other, _ := o.(map[string]any)
-					return other["published"] == int(n) && text(other["protocol"]) == text(one["protocol"])
-				})
-			}
 			list = append(list, one)
 		}
 	}
-	return list
+	if !merged {
+		return list
+	}
+	return lastOfEachPort(list, func(item any) api.SocketPort {
+		port, _ := item.(map[string]any)
+		number, _ := port["published"].(int)
+		return api.SocketPort{Protocol: text(port["protocol"]), Number: uint16(number)}
+	})
 }
 
 // escapeForYAML prepares a value for the YAML encoder. It doubles all dollar signs, because variables are already

@@ -12,6 +12,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // endpoint converts the ports and the endpoint mode of a Compose service to a Swarm endpoint spec.
@@ -19,6 +21,7 @@ import (
 func (c converter) endpoint(path string, ports []types.ServicePortConfig, d *types.DeployConfig) (*swarm.EndpointSpec, error) {
 	e := &swarm.EndpointSpec{Mode: swarm.ResolutionMode(strings.ToLower(d.EndpointMode))}
 	var wrong error
+	isListed := map[swarm.PortConfig]bool{}
 	for _, p := range ports {
 		first, last, err := publishedRange(p.Published)
 		if err != nil {
@@ -28,20 +31,36 @@ func (c converter) endpoint(path string, ports []types.ServicePortConfig, d *typ
 			port := swarm.PortConfig{
 				Protocol: swarm.PortConfigProtocol(p.Protocol), TargetPort: p.Target, PublishedPort: published, PublishMode: swarm.PortConfigPublishMode(p.Mode),
 			}
-			if c.checker.merged[path+".ports"] && published != 0 { // A later Compose file overrides the target of the published port.
-				e.Ports = slices.DeleteFunc(e.Ports, func(o swarm.PortConfig) bool {
-					return o.PublishedPort == published && o.Protocol == port.Protocol
-				})
-			}
+			isOverridden := c.checker.merged[path+".ports"] && published != 0
 			// Skip a duplicate entry that publishes the same port on another host IP address.
-			if p.HostIP == "" || !slices.Contains(e.Ports, port) {
+			if p.HostIP == "" || isOverridden || !isListed[port] {
 				e.Ports = append(e.Ports, port)
 			}
+			isListed[port] = true
 		}
 	}
-	// This sort is not stable, but it gives the same order as the Docker CLI, which sorts in the same way.
-	sort.Slice(e.Ports, func(i, j int) bool { return e.Ports[i].PublishedPort < e.Ports[j].PublishedPort })
+	if c.checker.merged[path+".ports"] { // A later Compose file overrides the target of the published port.
+		e.Ports = lastOfEachPort(e.Ports, func(p swarm.PortConfig) api.SocketPort {
+			return api.SocketPort{Protocol: string(p.Protocol), Number: uint16(p.PublishedPort)}
+		})
+	}
+	// The sort is stable, so that the ports of a range with two protocols alternate regularly, and are stored as a range.
+	slices.SortStableFunc(e.Ports, func(a, b swarm.PortConfig) int { return cmp.Compare(a.PublishedPort, b.PublishedPort) })
 	return e, wrong
+}
+
+// lastOfEachPort removes the items that a later item with the same published port replaces. Items without a port number stay.
+func lastOfEachPort[T any](items []T, published func(T) api.SocketPort) (kept []T) {
+	last := map[api.SocketPort]int{}
+	for i, item := range items {
+		last[published(item)] = i
+	}
+	for i, item := range items {
+		if port := published(item); port.Number == 0 || last[port] == i {
+			kept = append(kept, item)
+		}
+	}
+	return kept
 }
 
 // publishedRange parses a published port, which can be empty, a number or a range.

@@ -64,10 +64,8 @@ func serviceFacts(s *swarm.ServiceSpec) []fact {
 		out = append(out, fact{"mode", ""}, fact{"replicas", ""})
 	}
 	var ports []string
-	if s.EndpointSpec != nil {
-		for _, p := range s.EndpointSpec.Ports {
-			ports = append(ports, fmt.Sprintf("%d:%d", p.PublishedPort, p.TargetPort))
-		}
+	for _, p := range api.PortRuns(api.PortsOf(s), nil) {
+		ports = append(ports, fmt.Sprintf("%s:%s", p.PublishedRange(), p.TargetRange()))
 	}
 	return append(out, fact{"published ports", strings.Join(ports, " ")})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
@@ -26,13 +27,24 @@ func (c *previewConverter) ports(s *swarm.ServiceSpec) {
 	mayBypassLogin := len(route.Guards(s.Labels)) > 0 && len(route.UnboundTCPPorts(s)) > 0
 	isOnPurpose := len(hostIPs) > 0 && !mayBypassLogin
 	var kept []swarm.PortConfig
+	var reasons []string
+	leftOut := map[string][]uint16{}
+	isBound, ofDatabase := hostIPs.Restrict(), sets.Of(planner.UnboundDatabasePorts(s))
 	for _, p := range api.PortsOf(s) {
-		if why := c.whyUnpublished(s, p); why != "" {
-			c.note("service %s does not publish port %d: %s", s.Name, p.TargetPort, why)
-		} else if p.PublishedPort = 0; !slices.Contains(kept, p) {
-			kept = append(kept, p)
+		if why := c.whyUnpublished(p, isBound, ofDatabase[p]); why != "" {
+			reasons = append(reasons, why)
+			leftOut[why] = append(leftOut[why], uint16(p.TargetPort))
+			continue
+		}
+		p.PublishedPort = 0
+		kept = append(kept, p)
+	}
+	for _, why := range sets.Unique(reasons) {
+		for _, ports := range api.JoinPorts(leftOut[why]) {
+			c.note("service %s does not publish port %s: %s", s.Name, ports, why)
 		}
 	}
+	kept = sets.Unique(kept)
 	removePorts(s)
 	if len(kept) == 0 {
 		delete(s.Labels, api.ProxyProtocolLabel)
@@ -46,13 +58,13 @@ func (c *previewConverter) ports(s *swarm.ServiceSpec) {
 }
 
 // whyUnpublished returns why a preview never publishes a port, or "".
-func (c *previewConverter) whyUnpublished(s *swarm.ServiceSpec, p swarm.PortConfig) string {
+func (c *previewConverter) whyUnpublished(p swarm.PortConfig, isBound, isOfDatabase bool) string {
 	switch {
 	case p.PublishMode == swarm.PortConfigPublishModeHost:
 		return "the port is in host mode"
-	case api.HostIPsOf(s.Labels).Restrict():
+	case isBound:
 		return "the service binds a port to a specific IP address"
-	case c.stack.Semantics == compose.ComposeSemantics && slices.Contains(planner.UnboundDatabasePorts(s), p):
+	case c.stack.Semantics == compose.ComposeSemantics && isOfDatabase:
 		return "the port of a database must name the IP address 0.0.0.0"
 	}
 	return ""

@@ -192,7 +192,7 @@ func TestNewTargetOfAPublishedPort(t *testing.T) {
 				probed(test.last)
 				w.wait(time.Minute)
 				w.expectUpdate(test.state, "")
-				if s := w.service(); s.PortChange != nil || s.TargetOf(8080) != test.target || len(w.tasks(nil)) != 1 {
+				if s := w.service(); s.PortChange != nil || s.TCPTargets()[8080] != test.target || len(w.tasks(nil)) != 1 {
 					t.Errorf("ports %+v, change %+v%s", s.Endpoint.Ports, s.PortChange, w.dump())
 				}
 			})

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/service/rules/scheduler"
 )
 
@@ -23,8 +24,12 @@ type portCounts map[uint16]struct{ open, closed int }
 // counts with the ports of its predecessors. So does a task whose node cannot detect listening ports, for as
 // long as the task runs.
 func (c portCounts) add(t *api.Task, sign int) {
+	var transient map[uint16]bool
+	if t.Listening != nil && len(t.Listening.Transient) > 0 {
+		transient = sets.Of(t.Listening.Transient)
+	}
 	change := func(port uint16, open, closed int) {
-		if t.Listening != nil && slices.Contains(t.Listening.Transient, port) {
+		if transient[port] {
 			return // The task has not had this port open since its start.
 		}
 		n := c[port]
@@ -53,9 +58,8 @@ func (c portCounts) add(t *api.Task, sign int) {
 			change(api.ExposedPort, 1, 0)
 		}
 	}
-	missing := t.MissingPorts()
-	for _, port := range closed {
-		if t.Status.State == swarm.TaskStateRunning && !slices.Contains(missing, port) {
+	if t.Status.State == swarm.TaskStateRunning && len(closed) > 0 {
+		for _, port := range sets.Without(closed, t.MissingPorts()) {
 			change(port, 0, 1)
 		}
 	}
@@ -118,8 +122,9 @@ func (p *serviceView) mustListen(revision string) []uint16 {
 		if was, ok := p.revisions[p.service.PreviousRevision]; ok {
 			before = &was.Spec
 		}
+		listened, formerPorts := sets.Of(p.listened), api.FormerPorts(&r.Spec, before)
 		for _, port := range api.ClientPorts(p.portsSpec(r)) {
-			if slices.ContainsFunc(api.FormerPorts(port, &r.Spec, before), func(former uint16) bool { return slices.Contains(p.listened, former) }) {
+			if listened[port] || slices.ContainsFunc(formerPorts[port], func(former uint16) bool { return listened[former] }) {
 				ports = append(ports, port)
 			}
 		}

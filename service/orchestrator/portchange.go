@@ -23,17 +23,16 @@ func MarkPortChange(s, old *api.Service) {
 		return
 	}
 	var former []api.Port
+	oldTargets, targets, pendingTargets := old.TCPTargets(), s.TCPTargets(), pending.Targets()
 	for _, p := range old.Endpoint.Ports {
 		published := uint16(p.PublishedPort)
-		was, is := old.TargetOf(published), s.TargetOf(published)
+		was, is := oldTargets[published], targets[published]
 		if was == 0 || is == 0 || p.Protocol != swarm.PortConfigProtocolTCP {
 			continue
 		}
-		if pending != nil {
-			// The target in between was never verified, so the last target that served stays the former one.
-			if i := slices.IndexFunc(pending.Former, func(f api.Port) bool { return f.Published == published && f.Target != is }); i >= 0 {
-				was = pending.Former[i].Target
-			}
+		// The target in between was never verified, so the last target that served stays the former one.
+		if served, ok := pendingTargets[published]; ok && served != is {
+			was = served
 		}
 		if was != is {
 			former = append(former, api.Port{Protocol: string(p.Protocol), Published: published, Target: was})
@@ -53,11 +52,11 @@ func (p *rolloutPlanner) portsServe(c swarm.UpdateConfig) (complete, tolerated b
 		p.needsAll = true
 		return false, false
 	}
+	targets, listeners := p.service.TCPTargets(), p.progress.listeners()
 	for _, former := range p.service.PortChange.Former {
-		target := p.service.TargetOf(former.Published)
-		stranded := p.progress.strandedTask(former.Target, target)
+		target, stranded := targets[former.Published], listeners[former.Target]
 		switch {
-		case stranded == nil:
+		case stranded == nil || listeners[target] != nil:
 		case !slices.Contains(stranded.Listening.Closed, target):
 			// The nodes need a moment to check the new target. Some never do; see api.Listening.
 			if due, waits := p.periodEnd(p.rollout.StartedAt, max(c.Monitor, defaultMonitor)); waits {
@@ -78,16 +77,18 @@ func (p *rolloutPlanner) portsServe(c swarm.UpdateConfig) (complete, tolerated b
 	return true, false
 }
 
-// strandedTask returns a task that listens on the former target of a port, if no task listens on the new target.
-func (p *rolloutView) strandedTask(former, target uint16) (stranded *api.Task) {
+// listeners returns, for each port that a running task listens on, the first such task by ID.
+func (p *rolloutView) listeners() map[uint16]*api.Task {
+	first := map[uint16]*api.Task{}
 	for t := range p.eachTask {
-		switch {
-		case t.Status.State != swarm.TaskStateRunning || p.nodeLost(&task{Task: t}):
-		case t.ListensOn(target):
-			return nil
-		case t.ListensOn(former) && (stranded == nil || t.ID < stranded.ID):
-			stranded = t
+		if t.Status.State != swarm.TaskStateRunning || p.nodeLost(&task{Task: t}) {
+			continue
+		}
+		for port := range t.OpenPorts() {
+			if other := first[port]; other == nil || t.ID < other.ID {
+				first[port] = t
+			}
 		}
 	}
-	return stranded
+	return first
 }

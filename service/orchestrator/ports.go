@@ -1,7 +1,6 @@
 package orchestrator
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/badinput"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
@@ -28,7 +28,7 @@ func PlanPorts(v *store.View, id string, spec *swarm.EndpointSpec, old *api.Serv
 	if spec == nil || len(spec.Ports) == 0 {
 		return nil, nil
 	}
-	taken := &takenPorts{view: v, id: id, mine: map[string]bool{}}
+	taken := &takenPorts{view: v, id: id, mine: map[string]bool{}, searched: map[portSearch]uint32{}}
 	for _, p := range spec.Ports {
 		if p.PublishedPort == 0 {
 			continue
@@ -54,23 +54,25 @@ func PlanPorts(v *store.View, id string, spec *swarm.EndpointSpec, old *api.Serv
 	return ports, nil
 }
 
-func choose(p swarm.PortConfig, kept []swarm.PortConfig, taken *takenPorts, busy BusyPorts, from []api.PortRange) (uint32, error) {
+func choose(p swarm.PortConfig, kept map[swarm.PortConfig][]uint32, taken *takenPorts, busy BusyPorts, from []api.PortRange) (uint32, error) {
 	free := func(port uint32) bool {
 		p.PublishedPort = port
 		key := portKey(p)
 		return !taken.mine[key] && !busy[key] && taken.conflict(p) == nil
 	}
-	for _, k := range kept {
-		if k.Name == p.Name && k.Protocol == p.Protocol && k.TargetPort == p.TargetPort && free(k.PublishedPort) {
-			return k.PublishedPort, nil
+	for _, port := range kept[p] {
+		if free(port) {
+			return port, nil
 		}
 	}
 	if len(from) == 0 {
 		from = autoPorts()
 	}
 	for _, r := range from {
-		for port := uint32(r.First); port <= uint32(r.Last); port++ {
+		search := portSearch{p.Protocol, r}
+		for port := max(uint32(r.First), taken.searched[search]); port <= uint32(r.Last); port++ {
 			port = taken.after(string(p.Protocol), port)
+			taken.searched[search] = port
 			if port <= uint32(r.Last) && free(port) {
 				return port, nil
 			}
@@ -79,18 +81,24 @@ func choose(p swarm.PortConfig, kept []swarm.PortConfig, taken *takenPorts, busy
 	return 0, errdefs.ErrFailedPrecondition.WithMessage("dynamic port space is exhausted: no free port in " + api.PortRanges(from))
 }
 
-// chosenBefore returns the ingress ports of a service whose numbers were assigned automatically.
-func chosenBefore(s *api.Service) []swarm.PortConfig {
+// chosenBefore returns the numbers that were assigned automatically to a service's ingress ports, by the port without a number.
+func chosenBefore(s *api.Service) map[swarm.PortConfig][]uint32 {
 	if s == nil {
 		return nil
 	}
-	var kept []swarm.PortConfig
-	for _, p := range s.Endpoint.Ports {
-		if p.PublishMode == swarm.PortConfigPublishModeIngress && !slices.Contains(s.Endpoint.Spec.Ports, p) {
-			kept = append(kept, p)
-		}
+	kept := map[swarm.PortConfig][]uint32{}
+	for _, p := range sets.Without(s.Endpoint.Ports, s.Endpoint.Spec.Ports) {
+		number := p.PublishedPort
+		p.PublishedPort = 0
+		kept[p] = append(kept[p], number)
 	}
 	return kept
+}
+
+// portSearch identifies a search for free ports.
+type portSearch struct {
+	protocol swarm.PortConfigProtocol
+	in       api.PortRange
 }
 
 // takenPorts looks up which service publishes a port.
@@ -98,6 +106,8 @@ type takenPorts struct {
 	view *store.View
 	id   string // the ID of the service whose ports are being planned
 	mine map[string]bool
+	// searched has the port at which each search continues. All lower ports of its range are taken.
+	searched map[portSearch]uint32
 }
 
 // after returns the first port, starting at the given port, that no other service publishes in the routing

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/health"
 )
@@ -165,8 +166,7 @@ func routeRefusal(t *task) string {
 // routes can change without a new revision, so the service's labels count, and not those in the revision's spec.
 func (p *serviceView) withPresentRoutes(ports []uint16, spec *swarm.ServiceSpec) []uint16 {
 	if !sameRoutes(spec, &p.service.Spec) {
-		present := api.ClientPorts(&p.service.Spec)
-		ports = slices.DeleteFunc(ports, func(port uint16) bool { return !slices.Contains(present, port) })
+		ports = sets.Among(ports, api.ClientPorts(&p.service.Spec))
 	}
 	change := cmp.Or(p.service.RouteChange, &api.RouteChange{})
 	served := change.FormerPort != nil && slices.Contains(p.listened, *change.FormerPort)

@@ -411,7 +411,7 @@ func testMapping(t *testing.T, b *bench) {
 	st := b.await(t, a.Task.ID, swarm.TaskStateRunning)
 	if p := st.PortStatus.Ports; len(p) != 1 || p[0].TargetPort != 80 || p[0].PublishedPort == 0 || p[0].PublishMode != "host" {
 		t.Errorf("ports %+v", p)
-	} else if who, err := b.Ports.PublishedBy(t.Context(), api.Port{Protocol: "tcp", Published: uint16(p[0].PublishedPort)}); err != nil || who != "web.1."+a.Task.ID {
+	} else if who, err := publisherOf(t, b.Ports, p[0]); err != nil || who != "web.1."+a.Task.ID {
 		t.Errorf("published by %q: %v", who, err)
 	}
 	in := b.containerOf(t, a.Task.ID)

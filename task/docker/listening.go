@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/task"
 )
 
@@ -92,11 +93,11 @@ func labelledPorts(c *container.Config, label string) (ports []uint16) {
 		if text == readyExposed {
 			n = uint64(onlyExposed(c))
 		}
-		if p := uint16(n); p != 0 && !slices.Contains(ports, p) {
+		if p := uint16(n); p != 0 {
 			ports = append(ports, p)
 		}
 	}
-	return ports
+	return sets.Unique(ports)
 }
 
 // exposedPort returns the single TCP port that a container exposes, if the service's labels do not specify a
@@ -228,18 +229,16 @@ func (l *listening) pause() time.Duration {
 
 // finding derives a container's readiness from the state of its ports and the time since the container started.
 func (l *listening) finding(age time.Duration) finding {
-	found, missing := &api.Listening{Transient: l.history.transientPorts()}, []uint16(nil)
+	found := &api.Listening{Transient: l.history.transientPorts()}
 	for _, p := range l.ports {
 		switch l.state[p] {
 		case accepts:
 			found.Open = append(found.Open, p)
 		case refuses:
 			found.Closed = append(found.Closed, p)
-			if slices.Contains(l.must, p) {
-				missing = append(missing, p)
-			}
 		}
 	}
+	missing := sets.Among(found.Closed, l.must)
 	switch {
 	case len(found.Open) == len(l.ports):
 		return finding{health: task.NoHealth, listening: found}

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 )
 
 // hasPortChecks reports whether a task needs a portWatcher. a may be nil.
@@ -51,14 +52,15 @@ func portChecksOf(state *api.NodeState, a *api.Assignment) portChecks {
 	if settings.SkipPortCheck {
 		return checks
 	}
+	formerTargets := e.FormerTargets()
 	for _, p := range published {
 		if p.Protocol != "tcp" {
 			continue
 		}
 		checks.ports = append(checks.ports, p.Target)
-		if i := slices.IndexFunc(e.FormerPorts, func(was api.Port) bool { return was.Published == p.Published }); i >= 0 {
+		if former, ok := formerTargets[p.Published]; ok {
 			checks.moved = append(checks.moved, p.Target)
-			checks.former = append(checks.former, e.FormerPorts[i].Target)
+			checks.former = append(checks.former, former)
 		}
 	}
 	slices.Sort(checks.ports)
@@ -69,19 +71,16 @@ func portChecksOf(state *api.NodeState, a *api.Assignment) portChecks {
 // evaluate returns the findings for a task that has had time since a moment to open its ports. healthy is set if the
 // task passes a health check.
 func (c portChecks) evaluate(opened, refused []uint16, healthy bool, since, now time.Time) portFindings {
-	among := func(ports, selected []uint16) []uint16 {
-		return slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool { return !slices.Contains(selected, port) })
-	}
-	f := portFindings{checked: len(c.ports) > 0, open: among(opened, slices.Concat(c.ports, c.former)), closed: among(c.ports, refused)}
-	f.missing = among(f.closed, c.must)
-	hasMoved := len(among(f.closed, c.moved)) > 0
+	f := portFindings{checked: len(c.ports) > 0, open: sets.Among(opened, c.ports, c.former), closed: sets.Among(c.ports, refused)}
+	f.missing = sets.Among(f.closed, c.must)
+	hasMoved := len(sets.Among(f.closed, c.moved)) > 0
 	if len(f.missing) == 0 && !hasMoved {
 		return f
 	}
 	// Some health checks pass long before the program listens, for example while a database upgrades its files. But if
 	// the task has started and the port's target is new, the target is probably the mistake.
 	timeout := listenWithin
-	if hasMoved && (healthy && !c.hasSidecars || len(among(c.former, opened)) > 0) {
+	if hasMoved && (healthy && !c.hasSidecars || len(sets.Among(c.former, opened)) > 0) {
 		timeout = startedWithin
 	}
 	f.due = since.Add(cmp.Or(c.startTimeout, max(timeout, c.monitor)))

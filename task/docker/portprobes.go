@@ -41,14 +41,18 @@ func (e *Executor) ProbePorts(ctx context.Context, containers map[string]string,
 // socket that clients can reach, which is also the case for a runtime with its own network stack.
 func probeSockets(sockets []netip.AddrPort, ports []uint16, dial func(port uint16) portState) (found api.RouteProbe) {
 	var reachable []uint16
+	hasSocket := map[uint16]bool{}
 	for _, s := range sockets {
+		hasSocket[s.Port()] = true
 		if !s.Addr().Unmap().IsLoopback() {
 			reachable = append(reachable, s.Port())
 		}
 	}
+	slices.Sort(reachable)
+	reachable = slices.Compact(reachable)
 	for _, port := range ports {
 		state := refuses
-		if slices.Contains(reachable, port) {
+		if _, isReachable := slices.BinarySearch(reachable, port); isReachable {
 			state = accepts
 		} else if len(reachable) == 0 {
 			state = dial(port)
@@ -58,13 +62,11 @@ func probeSockets(sockets []netip.AddrPort, ports []uint16, dial func(port uint1
 			found.Open = append(found.Open, port)
 		case refuses:
 			found.Closed = append(found.Closed, port)
-			if slices.ContainsFunc(sockets, func(s netip.AddrPort) bool { return s.Port() == port }) {
+			if hasSocket[port] {
 				found.Loopback = append(found.Loopback, port)
 			}
 		}
 	}
-	slices.Sort(reachable)
-	reachable = slices.Compact(reachable)
 	found.Others = reachable[:min(len(reachable), maxOtherPorts)]
 	return found
 }

@@ -58,19 +58,21 @@ func (ps *Ports) checkPorts(ctx context.Context, s *api.NodeState, a *api.Assign
 // task t starts.
 func withoutPortsOfTasks(ports nat.PortMap, s *api.NodeState, t *api.Task) nat.PortMap {
 	rest := nat.PortMap{}
+	held, isAnyHeld := portsOfOtherTasks(s, t)
 	for port, bindings := range ports {
 		rest[port] = slices.DeleteFunc(slices.Clone(bindings), func(b nat.PortBinding) bool {
 			number, err := strconv.ParseUint(b.HostPort, 10, 16)
-			return err == nil && heldByTask(s, t, port.Proto(), uint16(number))
+			return err == nil && (isAnyHeld || held[api.SocketPort{Protocol: port.Proto(), Number: uint16(number)}])
 		})
 	}
 	return rest
 }
 
-// heldByTask reports whether a task other than t may be using a host port. This includes earlier tasks in the
-// same slot that have just exited, because the engine may still be releasing the port. It also includes
-// active tasks in the same slot on the host network, whose ports are unknown.
-func heldByTask(s *api.NodeState, t *api.Task, protocol string, number uint16) bool {
+// portsOfOtherTasks returns the host ports that tasks other than t may be using. This includes earlier tasks in the
+// same slot that have just exited, because the engine may still be releasing their ports. isAnyHeld is set if
+// the slot has an active task on the host network, whose ports are unknown.
+func portsOfOtherTasks(s *api.NodeState, t *api.Task) (held map[api.SocketPort]bool, isAnyHeld bool) {
+	held = map[api.SocketPort]bool{}
 	for _, other := range s.Tasks {
 		o := other.Task
 		if o.ID == t.ID || other.Revision == nil || o.Status.State == swarm.TaskStateRejected {
@@ -78,23 +80,29 @@ func heldByTask(s *api.NodeState, t *api.Task, protocol string, number uint16) b
 		}
 		sameSlot, ended := o.ServiceID == t.ServiceID && o.Slot == t.Slot, api.Terminal(o.Status.State)
 		spec := &other.Revision.Spec
-		if (sameSlot || !ended) && published(hostModePorts(spec), protocol, number) {
-			return true
+		if sameSlot || !ended {
+			for _, p := range portConfigs(hostModePorts(spec)) {
+				held[api.SocketPort{Protocol: string(p.Protocol), Number: uint16(p.PublishedPort)}] = true
+			}
 		}
 		onHost := slices.ContainsFunc(api.PredefinedOf(&spec.TaskTemplate), func(n *api.Network) bool { return n.Spec.Name == "host" })
-		if sameSlot && !ended && onHost {
-			return true
-		}
+		isAnyHeld = isAnyHeld || sameSlot && !ended && onHost
 	}
-	return false
+	return held, isAnyHeld
 }
 
 // portsFree returns an error if a container or another process on this host already uses one of the ports.
 func (ps *Ports) portsFree(ctx context.Context, ports nat.PortMap) error {
-	for _, p := range boundPorts(ports) {
-		if name, err := ps.PublishedBy(ctx, p); err != nil {
-			return err
-		} else if name != "" {
+	bound := boundPorts(ports)
+	if len(bound) == 0 {
+		return nil
+	}
+	publishers, err := ps.Publishers(ctx)
+	if err != nil {
+		return err
+	}
+	for _, p := range bound {
+		if name := publishers.Of(p); name != "" {
 			return ps.portTaken(ctx, p, "container "+name)
 		}
 		if ps.hostOwner == nil {
@@ -117,12 +125,12 @@ func (ps *Ports) meshPortsFree(ctx context.Context, ports nat.PortMap) error {
 	if len(bound) == 0 {
 		return nil
 	}
-	all, err := ps.published(ctx)
+	all, err := ps.Publishers(ctx)
 	if err != nil {
 		return err
 	}
 	for _, p := range bound {
-		for _, o := range all {
+		for _, o := range all[api.SocketPort{Protocol: p.Protocol, Number: p.Published}] {
 			if o.byMesh && o.Overlaps(p) {
 				return ps.portTaken(ctx, p, "container "+o.container)
 			}

@@ -174,7 +174,7 @@ func TestChosenPorts(t *testing.T) {
 	s := &api.NodeState{Endpoints: map[string]*api.Endpoint{"web": {Ports: []api.Port{{Protocol: "tcp", Published: 7000}}}}}
 	for _, p := range all {
 		mine := p.PublishedPort != 8080
-		if who, err := e.Ports.PublishedBy(t.Context(), api.Port{Protocol: string(p.Protocol), Published: uint16(p.PublishedPort)}); err != nil || (who == "web.1.t1") != mine {
+		if who, err := publisherOf(t, e.Ports, p); err != nil || (who == "web.1.t1") != mine {
 			t.Errorf("%d/%s is published by %q, %v", p.PublishedPort, p.Protocol, who, err)
 		}
 	}
@@ -184,4 +184,11 @@ func TestChosenPorts(t *testing.T) {
 	if !published(cc.host.PortBindings, "tcp", 8080) || published(cc.host.PortBindings, "udp", 8080) {
 		t.Error("what the task has is not seen")
 	}
+}
+
+// publisherOf returns the name of the container that publishes a port.
+func publisherOf(t *testing.T, ports *Ports, p swarm.PortConfig) (string, error) {
+	t.Helper()
+	all, err := ports.Publishers(t.Context())
+	return all.Of(api.Port{Protocol: string(p.Protocol), Published: uint16(p.PublishedPort)}), err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/task"
 )
 
@@ -95,11 +96,10 @@ func (f portFindings) addTo(c *task.Container, byPorts bool) {
 		return
 	}
 	l := *cmp.Or(c.Listening, &api.Listening{})
-	isKnown := func(port uint16) bool { return slices.Contains(l.Open, port) || slices.Contains(l.Closed, port) }
-	l.Open = slices.Concat(l.Open, slices.DeleteFunc(slices.Clone(f.open), isKnown))
+	l.Open = slices.Concat(l.Open, sets.Without(f.open, l.Open, l.Closed))
 	l.Transient = slices.Compact(slices.Sorted(slices.Values(slices.Concat(l.Transient, f.transient))))
 	if !f.awaited {
-		l.Closed = slices.Concat(l.Closed, slices.DeleteFunc(slices.Clone(f.closed), isKnown))
+		l.Closed = slices.Concat(l.Closed, sets.Without(f.closed, l.Open, l.Closed))
 	}
 	l.Overdue, l.NoPorts, l.Awaited = f.overdue, f.noPorts, f.awaited
 	c.Listening = &l
@@ -197,9 +197,8 @@ func (r *portWatchers) look(ctx context.Context, w *portWatcher) {
 		r.lookForAnyPort(w)
 		return
 	}
-	isOpened := func(port uint16) bool { return slices.Contains(w.opened, port) }
 	var probed api.RouteProbe
-	if pending := slices.DeleteFunc(slices.Concat(want.ports, want.former), isOpened); len(pending) > 0 || w.history.isUnsettled {
+	if pending := sets.Without(slices.Concat(want.ports, want.former), w.opened); len(pending) > 0 || w.history.isUnsettled {
 		sockets, err := r.probes.sockets.listeners(w.pid, "tcp")
 		if err == nil { // After an error, connections decide.
 			w.history.look(want.ports, sockets, time.Since(w.since) < timeToListen(state, w.taskID))

@@ -21,16 +21,28 @@ type publishedPort struct {
 	byEngine  bool   // The Docker Engine forwards the port to a running container.
 }
 
-// PublishedBy returns the name of the container that publishes a host port, or that will publish the port
-// when it starts. It returns "" if there is no such container.
-func (ps *Ports) PublishedBy(ctx context.Context, p api.Port) (string, error) {
-	all, err := ps.published(ctx)
-	for _, o := range all {
+// Publishers has the host ports that containers publish, or will publish when they start.
+type Publishers map[api.SocketPort][]publishedPort
+
+// Of returns the name of the container that has a host port, or "".
+func (all Publishers) Of(p api.Port) string {
+	for _, o := range all[api.SocketPort{Protocol: p.Protocol, Number: p.Published}] {
 		if o.Overlaps(p) {
-			return o.container, nil
+			return o.container
 		}
 	}
-	return "", err
+	return ""
+}
+
+// Publishers asks the engine which containers publish host ports.
+func (ps *Ports) Publishers(ctx context.Context) (Publishers, error) {
+	ports, err := ps.published(ctx)
+	all := Publishers{}
+	for _, p := range ports {
+		key := api.SocketPort{Protocol: p.Protocol, Number: p.Published}
+		all[key] = append(all[key], p)
+	}
+	return all, err
 }
 
 // Published maps host ports, such as "80/tcp", to the name of the container that publishes the port or will

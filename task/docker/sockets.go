@@ -93,8 +93,8 @@ func (s *socketWatchers) withhold(w *socketWatcher, c *task.Container) {
 	}
 	for _, protocol := range []string{"tcp", "udp"} {
 		sockets, _ := s.listeners(w.pid, protocol) // Errors are ignored, because the container may have just exited.
-		for _, socket := range sockets {
-			if ipv4, ipv6 := listensOn(sockets, socket.Port()); ipv4 && !ipv6 {
+		for port, own := range byPort(sockets) {
+			if ipv4, ipv6 := listensOn(own, port); ipv4 && !ipv6 {
 				c.Listening = nil
 				w.mu.Lock()
 				w.withheld = true
@@ -184,7 +184,7 @@ func (s *socketWatchers) look(w *socketWatcher) (changed bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	changed, w.withheld = w.withheld, false
-	read := map[string][]netip.AddrPort{}
+	read := map[string]map[uint16][]netip.AddrPort{}
 	for _, port := range publishedTargets(state, w.taskID) {
 		was, known := w.ports[port]
 		if known && (was.ipv6 || time.Since(was.since) > secondSocketWithin) {
@@ -192,9 +192,10 @@ func (s *socketWatchers) look(w *socketWatcher) (changed bool) {
 		}
 		if _, ok := read[port.Protocol]; !ok {
 			// After an error, such as when the container has just exited, the port stays unknown.
-			read[port.Protocol], _ = s.listeners(w.pid, port.Protocol)
+			sockets, _ := s.listeners(w.pid, port.Protocol)
+			read[port.Protocol] = byPort(sockets)
 		}
-		switch ipv4, ipv6 := listensOn(read[port.Protocol], port.Number); {
+		switch ipv4, ipv6 := listensOn(read[port.Protocol][port.Number], port.Number); {
 		case ipv6:
 			w.ports[port] = listenedPort{ipv6: true}
 			changed = changed || known
@@ -221,6 +222,14 @@ func (w *socketWatcher) found() (ports []api.SocketPort, report bool) {
 	})
 	w.reported = w.reported || len(ports) > 0
 	return ports, w.reported
+}
+
+func byPort(sockets []netip.AddrPort) map[uint16][]netip.AddrPort {
+	grouped := map[uint16][]netip.AddrPort{}
+	for _, s := range sockets {
+		grouped[s.Port()] = append(grouped[s.Port()], s)
+	}
+	return grouped
 }
 
 // listensOn reports whether a port has IPv4 and IPv6 sockets that clients can reach. Loopback and link-local

@@ -335,15 +335,13 @@ func portConfigs(ports nat.PortMap) []swarm.PortConfig {
 				Protocol: swarm.PortConfigProtocol(port.Proto()), TargetPort: uint32(port.Int()),
 				PublishedPort: uint32(n), PublishMode: swarm.PortConfigPublishModeHost,
 			}
-			if !slices.Contains(ps, p) {
-				ps = append(ps, p)
-			}
+			ps = append(ps, p)
 		}
 	}
 	slices.SortFunc(ps, func(a, b swarm.PortConfig) int {
 		return cmp.Or(cmp.Compare(a.TargetPort, b.TargetPort), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.PublishedPort, b.PublishedPort))
 	})
-	return ps
+	return slices.Compact(ps)
 }
 
 // extraHosts converts lines of a hosts file, "IP name [alias...]", to the engine's

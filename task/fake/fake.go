@@ -333,9 +333,6 @@ func (e *Engine) Describe(ctx context.Context) (swarm.NodeDescription, error) {
 // Reconnects returns 0: this engine keeps its description when it restarts.
 func (e *Engine) Reconnects() uint64 { return 0 }
 
-// PublishedBy returns "": no container here publishes a port.
-func (e *Engine) PublishedBy(context.Context, api.Port) (string, error) { return "", nil }
-
 // Logs returns an empty stream for a task that has a container.
 func (e *Engine) Logs(_ context.Context, taskID string, _ api.LogOptions) (io.ReadCloser, bool, error) {
 	if e.Container(taskID) == nil {

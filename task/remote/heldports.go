@@ -38,7 +38,7 @@ const (
 )
 
 // WatchPorts calls the tell function with the host ports that may be in use by a process or container (see
-// HeldBy), until ctx is canceled. It lists the engine's containers only after a container has started or
+// PortOwners), until ctx is canceled. It lists the engine's containers only after a container has started or
 // exited.
 func (n *Node) WatchPorts(ctx context.Context, tell func(api.HeldPorts)) error {
 	var (

@@ -112,10 +112,11 @@ func TestWhoIsAsked(t *testing.T) {
 		}))
 		t.Cleanup(engine.Close)
 		n := &Node{
-			Engine:    docker.New(docker.Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir()}),
-			State:     func() *api.NodeState { return &api.NodeState{Peers: map[string]api.Peer{"other": {}}} },
-			PortOwner: func(api.Port) (string, error) { return "", nil },
-			Listeners: func() (api.HeldPorts, error) { return tcp(22), nil }, Log: zap.NewNop(),
+			Engine:      docker.New(docker.Config{Host: "tcp://" + engine.Listener.Addr().String(), FilesDir: t.TempDir()}),
+			State:       func() *api.NodeState { return &api.NodeState{Peers: map[string]api.Peer{"other": {}}} },
+			SocketPorts: func(string) ([]uint16, error) { return []uint16{22}, nil },
+			PortOwner:   func(api.Port) (string, error) { return "", nil },
+			Listeners:   func() (api.HeldPorts, error) { return tcp(22), nil }, Log: zap.NewNop(),
 		}
 		t.Cleanup(func() { _ = n.Engine.Close() })
 		methods := n.Methods()

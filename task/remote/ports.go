@@ -3,52 +3,67 @@ package remote
 import (
 	"context"
 	"net/netip"
+	"slices"
 
 	"go.uber.org/zap"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/cluster/session"
 	"github.com/shoal-cluster/shoal/service/control"
 )
 
-// portOwners returns which of the given ports are in use on this machine, and which process or container uses
-// each port.
-func (n *Node) portOwners(ctx context.Context, ports []api.Port) ([]api.PortOwner, error) {
+// PortOwners returns which of the given ports are in use on this machine by something other than the routing mesh, and
+// which process or container uses each. Containers are checked first, because a container's published port belongs to a
+// helper process of the engine, or to no process if the engine uses only firewall rules.
+func (n *Node) PortOwners(ctx context.Context, ports []api.Port) ([]api.PortOwner, error) {
+	publishers, err := n.Engine.Ports.Publishers(ctx)
+	if err != nil {
+		n.Log.Warn("cannot ask the engine which container publishes a port", zap.Error(err))
+	}
+	hasSocket := map[string]map[uint16]bool{}
 	owners := []api.PortOwner{}
 	for _, p := range ports {
-		owner, err := n.HeldBy(ctx, p)
-		if err != nil {
-			return nil, err
+		if hasSocket[p.Protocol] == nil {
+			numbers, err := n.SocketPorts(p.Protocol)
+			if err != nil {
+				return nil, err
+			}
+			hasSocket[p.Protocol] = sets.Of(numbers)
 		}
-		if owner != "" {
-			owners = append(owners, api.PortOwner{Protocol: p.Protocol, Port: p.Published, Owner: owner})
+		found := api.PortOwner{Protocol: p.Protocol, Port: p.Published}
+		if name := publishers.Of(p); name != "" {
+			found.Owner = "container " + name
+		} else if hasSocket[p.Protocol][p.Published] {
+			if found.Owner, err = n.PortOwner(p); err != nil {
+				return nil, err
+			}
+		}
+		if found.Owner != "" {
+			owners = append(owners, found)
 		}
 	}
 	return owners, nil
 }
 
-// HeldBy returns the name of the container or process that uses a port, or "" if only the routing mesh or
-// nothing uses it. Containers are checked first, because a container's published port belongs to a helper
-// process of the engine, or to no process if the engine uses only firewall rules.
-func (n *Node) HeldBy(ctx context.Context, p api.Port) (string, error) {
-	name, err := n.Engine.Ports.PublishedBy(ctx, p)
-	if err != nil {
-		n.Log.Warn("cannot ask the engine which container publishes a port", zap.Error(err))
-	}
-	if name != "" {
-		return "container " + name, nil
-	}
-	return n.PortOwner(p)
-}
+// maxAskedPorts is how many ports one question to the nodes has, so that it fits into a frame of the session.
+const maxAskedPorts = 4000
 
 // InUse implements control.PortChecker. It asks only the nodes that have reported one of the ports as
 // possibly in use. Those nodes know whether the port is still in use, and by which process or container.
 func (n *Nodes) InUse(ctx context.Context, ports []api.Port) ([]control.NodePortOwner, error) {
+	var found []control.NodePortOwner
+	for part := range slices.Chunk(ports, maxAskedPorts) {
+		found = append(found, n.ownersOf(ctx, part)...)
+	}
+	return found, nil
+}
+
+func (n *Nodes) ownersOf(ctx context.Context, ports []api.Port) (found []control.NodePortOwner) {
 	nodes := n.Sessions.MayHave(ports)
 	if len(nodes) == 0 {
-		return nil, nil
+		return nil
 	}
-	var found []control.NodePortOwner
 	for nodeID, owners := range askAll(ctx, n, portsCall, ports, nodes...) {
 		name := nodeID
 		if n, ok := n.Store.View().Nodes.Get(nodeID); ok {
@@ -58,7 +73,7 @@ func (n *Nodes) InUse(ctx context.Context, ports []api.Port) ([]control.NodePort
 			found = append(found, control.NodePortOwner{Node: name, PortOwner: o})
 		}
 	}
-	return found, nil
+	return found
 }
 
 // addressesCall asks a node which of the given IP addresses are already used by another machine on its local network.

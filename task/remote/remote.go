@@ -51,6 +51,8 @@ type Node struct {
 	// PortOwner returns the name of the process that listens on a port, or "" if there is none. The routing
 	// mesh does not count.
 	PortOwner func(api.Port) (string, error)
+	// SocketPorts returns the ports of all listening sockets of a protocol. PortOwner is asked only about these ports.
+	SocketPorts func(protocol string) ([]uint16, error)
 	// Listeners returns the ports that host processes listen on. The list includes at least every port for
 	// which PortOwner finds a process.
 	Listeners func() (api.HeldPorts, error)
@@ -91,7 +93,7 @@ func (n *Node) Methods() map[string]session.Method {
 	return session.ByName(
 		logsCall.Handle(n.logs),
 		storedLogsCall.Handle(n.StoredLogs),
-		portsCall.Handle(n.portOwners),
+		portsCall.Handle(n.PortOwners),
 		imageCall.Handle(n.image),
 		usageCall.Handle(n.usage),
 		followUsageCall.Handle(n.followUsage),

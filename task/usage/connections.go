@@ -152,23 +152,47 @@ func published(state *api.NodeState, open *connectionCounts, traffic map[Port]ap
 	}
 	seen := map[Port]bool{}
 	for _, e := range state.Endpoints {
+		var served []api.Port
 		for _, p := range portsOf(e, state) {
-			at := Port{p.Protocol, p.Published}
-			if seen[at] || p.Published == 0 {
-				continue // The routing mesh serves only one service per port, and ignores ports that have no published number.
+			// The routing mesh serves only one service per port, and ignores ports that have no published number.
+			if at := (Port{p.Protocol, p.Published}); !seen[at] && p.Published != 0 {
+				seen[at] = true
+				served = append(served, api.Port{Protocol: p.Protocol, Target: p.Target, Published: p.Published})
 			}
-			seen[at] = true
-			s := api.PortSample{Protocol: p.Protocol, Port: p.Published, Service: e.ServiceName, Untracked: open == nil}
-			if open != nil {
-				s.Connections = open.ports[at]
-			}
-			if t, ok := traffic[at]; ok {
-				s.Traffic = &t
-			}
+		}
+		for _, r := range api.RunsOf(served) {
+			s := sampleOf(r, open, traffic)
+			s.Service = e.ServiceName
 			out = append(out, s)
 		}
 	}
 	return out
+}
+
+// sampleOf returns the metrics of a published port, or their sums for a range of ports.
+func sampleOf(r api.PortRun, open *connectionCounts, traffic map[Port]api.PortTraffic) api.PortSample {
+	s := api.PortSample{Protocol: r.Protocol, Port: r.Published, Untracked: open == nil}
+	if r.Count > 1 {
+		s.LastPort = r.PublishedRange().Last
+	}
+	for i := range r.Count {
+		at := Port{r.Protocol, r.Published + uint16(i)}
+		if open != nil {
+			s.Connections += open.ports[at]
+		}
+		t, ok := traffic[at]
+		if !ok {
+			continue
+		}
+		if s.Traffic == nil {
+			s.Traffic = &api.PortTraffic{}
+		}
+		s.Traffic.Opened += t.Opened
+		s.Traffic.Refused += t.Refused
+		s.Traffic.Received += t.Received
+		s.Traffic.Sent += t.Sent
+	}
+	return s
 }
 
 // portsOf returns the ports that a service publishes on this node, including host-mode ports.

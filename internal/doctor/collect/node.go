@@ -63,7 +63,7 @@ type Node struct {
 	InUse      *inuse.Watcher
 	Floating   interface{ HeldAddrs() []api.HeldAddr }
 	Containers func(ctx context.Context, clusterID string) ([]task.Container, error)
-	HeldBy     func(ctx context.Context, p api.Port) (owner string, err error)
+	PortOwners func(context.Context, []api.Port) ([]api.PortOwner, error)
 	// FileSystem measures the file system that holds Docker Engine's data. ImagesStuck returns the reason why
 	// no image can be removed even though that file system is too full.
 	FileSystem  func(context.Context) (api.FileSystem, error)
@@ -382,13 +382,17 @@ func compareTasks(s *api.NodeState, have []task.Container) (missing, superseded 
 func (n *Node) heldPorts(ctx context.Context, s *api.NodeState) []doctor.HeldPort {
 	ctx, cancel := context.WithTimeout(ctx, askEngineTime)
 	defer cancel()
-	var out []doctor.HeldPort
+	var ports []api.Port
 	for _, e := range s.Endpoints {
-		for _, p := range e.Ports {
-			if owner, err := n.HeldBy(ctx, p); err == nil && owner != "" {
-				out = append(out, doctor.HeldPort{Port: fmt.Sprintf("%d/%s", p.Published, p.Protocol), Owner: owner})
-			}
-		}
+		ports = append(ports, e.Ports...)
+	}
+	if len(ports) == 0 {
+		return nil
+	}
+	owners, _ := n.PortOwners(ctx, ports) // A check that fails has no findings.
+	var out []doctor.HeldPort
+	for _, o := range owners {
+		out = append(out, doctor.HeldPort{Port: fmt.Sprintf("%d/%s", o.Port, o.Protocol), Owner: o.Owner})
 	}
 	slices.SortFunc(out, func(a, b doctor.HeldPort) int { return cmp.Compare(a.Port, b.Port) })
 	return out

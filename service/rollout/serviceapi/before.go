@@ -1,7 +1,6 @@
 package serviceapi
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,8 +36,8 @@ func validateBefore(s *swarm.ServiceSpec) error {
 	if scheduled, _ := orchestrator.CheckSchedule(s); scheduled || api.Job(s.Mode) { // validateSettings reports schedule errors.
 		why = "is a job, and jobs have no updates that could wait for the command: run the command at the start of the job instead"
 	}
-	if raw, _ := json.Marshal(s); len(raw) > maxSpecWithBefore { // validateSize reports encoding errors.
-		why = fmt.Sprintf("has a spec of %d bytes, and the limit with this label is %d: move data into configs", len(raw), maxSpecWithBefore)
+	if size := specSize(s); size > maxSpecWithBefore {
+		why = fmt.Sprintf("has a spec of %d bytes, and the limit with this label is %d: move data into configs", size, maxSpecWithBefore)
 	}
 	if why != "" {
 		return control.Invalid("label %s: service %s %s", api.BeforeLabel, s.Name, why)

@@ -57,10 +57,8 @@ func networkOwner(v *store.View, s *api.Service) *api.Service {
 
 // portsForTasks returns the published ports of a service, without those on loopback addresses, which no task can use.
 func portsForTasks(s *api.Service) (names []string) {
-	hostIPs := api.HostIPsOf(s.Spec.Labels)
-	for _, p := range s.Endpoint.Ports {
-		port := api.Port{Protocol: string(p.Protocol), Published: uint16(p.PublishedPort)}
-		bound := hostIPs.Of(port.Protocol, port.Published)
+	for _, port := range api.PortRuns(s.Endpoint.Ports, api.HostIPsOf(s.Spec.Labels)) {
+		bound := slices.Clone(port.HostIPs)
 		port.HostIPs = slices.DeleteFunc(bound, netip.Addr.IsLoopback)
 		if len(bound) == 0 || len(port.HostIPs) > 0 {
 			names = append(names, port.Name())

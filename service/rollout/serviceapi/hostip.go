@@ -53,6 +53,6 @@ func validateIPv6HostIPs(v *store.View, s *swarm.ServiceSpec) error {
 // concerns reports whether a host IP entry applies to any of the ports.
 func concerns(e api.HostIP, ports []swarm.PortConfig) bool {
 	return e.Port == 0 || slices.ContainsFunc(ports, func(p swarm.PortConfig) bool {
-		return p.PublishedPort == uint32(e.Port) && string(p.Protocol) == e.Protocol
+		return e.Names(string(p.Protocol), p.PublishedPort)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/health"
@@ -35,12 +36,10 @@ func withProbedPorts(ctx context.Context, c *control.Control, ref string, notes 
 	}
 	v := c.View()
 	tasks := runningTasks(v, s)
-	var ports []uint16
-	for _, p := range s.Endpoint.Ports {
-		port := uint16(p.TargetPort)
-		open := func(t *api.Task) bool { return t.Listening != nil && slices.Contains(t.Listening.Open, port) }
-		if p.Protocol == swarm.PortConfigProtocolTCP && !slices.ContainsFunc(tasks, open) && !slices.Contains(ports, port) {
-			ports = append(ports, port)
+	ports := api.PublishedTCPTargets(&swarm.ServiceSpec{EndpointSpec: &swarm.EndpointSpec{Ports: s.Endpoint.Ports}})
+	for _, t := range tasks {
+		if t.Listening != nil {
+			ports = sets.Without(ports, t.Listening.Open)
 		}
 	}
 	if len(ports) == 0 || len(tasks) == 0 {
@@ -61,11 +60,11 @@ func withUncheckedPorts(notes []api.Note, ports []uint16, probed map[string]api.
 	for _, found := range probed {
 		open = append(open, found.Open...)
 	}
-	unchecked := slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool {
+	unchecked := slices.DeleteFunc(sets.Without(ports, open), func(port uint16) bool {
 		saysClosed := func(note api.Note) bool {
 			return note.Code == api.ReasonNotListening && note.Ports().Contains(uint32(port))
 		}
-		return slices.Contains(open, port) || slices.ContainsFunc(notes, saysClosed)
+		return slices.ContainsFunc(notes, saysClosed)
 	})
 	for _, r := range api.JoinPorts(unchecked) {
 		notes = append(notes, portNote(api.ReasonPortUnchecked, r, fmt.Sprintf("%s%s (no result from a node)", health.PortUnchecked, r)))
@@ -78,7 +77,7 @@ func withUncheckedPorts(notes []api.Note, ports []uint16, probed map[string]api.
 func notListeningWarnings(v *store.View, s *api.Service, probed map[string]api.RouteProbe) (notes []api.Note) {
 	var open, others, loopback []uint16
 	closed := map[uint16]bool{}
-	used := api.ClientPorts(&s.Spec)
+	used := sets.Of(api.ClientPorts(&s.Spec))
 	for _, t := range runningTasks(v, s) {
 		found := probed[t.ID]
 		if t.Listening != nil {
@@ -90,7 +89,7 @@ func notListeningWarnings(v *store.View, s *api.Service, probed map[string]api.R
 		loopback = append(loopback, found.Loopback...)
 		for _, port := range found.Closed {
 			// A task keeps its result for a port that the service no longer publishes.
-			if slices.Contains(used, port) || port == t.Exposed {
+			if used[port] || port == t.Exposed {
 				closed[port] = true
 			}
 		}

@@ -87,9 +87,9 @@ func serviceOverview(v *store.View, s *api.Service, warnings []string) api.Servi
 	if spec := s.Spec.TaskTemplate.ContainerSpec; spec != nil {
 		o.Image = spec.Image
 	}
-	for _, p := range s.Endpoint.Ports {
-		if p.PublishedPort != 0 {
-			o.Ports = append(o.Ports, fmt.Sprintf("%d/%s", p.PublishedPort, p.Protocol))
+	for _, p := range api.PortRuns(s.Endpoint.Ports, api.HostIPsOf(s.Spec.Labels)) {
+		if p.Published != 0 {
+			o.Ports = append(o.Ports, fmt.Sprintf("%s/%s", p.PublishedRange(), p.Protocol))
 		}
 	}
 	facts := health.Service{Stopped: s.Settings().Stopped, Update: health.StoredUpdate(s), Warnings: warnings}

@@ -2,7 +2,9 @@ package serviceapi
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
@@ -46,6 +48,21 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 	return nil
 }
 
+// requireRanges refuses a spec that needs ranges of ports, while the cluster has nodes that cannot read them.
+func requireRanges(v *store.View, spec *swarm.ServiceSpec) error {
+	if api.HostIPsOf(spec.Labels).HasRange() {
+		return v.RequireVersion(api.Version07, "a range of ports in the label "+api.HostIPLabel)
+	}
+	ports := api.PortsOf(spec)
+	if len(ports) == 0 {
+		return nil
+	}
+	if raw, _ := json.Marshal(spec); len(raw) > MaxSpec { // Every spec can be written as JSON.
+		return v.RequireVersion(api.Version07, fmt.Sprintf("a service with %d published ports", len(ports)))
+	}
+	return nil
+}
+
 // portName formats a port for error messages, in the syntax that is used to publish the port.
 func portName(p swarm.PortConfig) string {
 	if p.PublishedPort == 0 {
@@ -76,14 +93,15 @@ func checkHostPorts(v *store.View, spec *swarm.ServiceSpec) error {
 // newIngress returns the ingress ports of s that the old version of the service did not publish, or published
 // on different host IP addresses.
 func newIngress(s, old *api.Service) (wanted []api.Port) {
-	var had []api.Port
+	had := map[api.SocketPort][]netip.Addr{}
 	if old != nil {
-		had = ingressPorts(old)
+		for _, p := range ingressPorts(old) {
+			had[api.SocketPort{Protocol: p.Protocol, Number: p.Published}] = p.HostIPs
+		}
 	}
 	for _, p := range ingressPorts(s) {
-		if !slices.ContainsFunc(had, func(o api.Port) bool {
-			return o.Protocol == p.Protocol && o.Published == p.Published && slices.Equal(o.HostIPs, p.HostIPs)
-		}) {
+		hostIPs, isPublished := had[api.SocketPort{Protocol: p.Protocol, Number: p.Published}]
+		if !isPublished || !slices.Equal(hostIPs, p.HostIPs) {
 			wanted = append(wanted, p)
 		}
 	}

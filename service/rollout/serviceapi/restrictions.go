@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
@@ -33,10 +34,10 @@ func withoutBypasses(earlier, present specs.Exposure) *swarm.EndpointSpec {
 	spec := &swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: earlier.Labels}, EndpointSpec: earlier.Endpoint}
 	routed := route.OwnPorts(earlier.Labels, "earlier") // Without a result, or with port 0, any port may be routed.
 	open := route.UnboundTCPPorts(&swarm.ServiceSpec{Annotations: swarm.Annotations{Labels: present.Labels}, EndpointSpec: present.Endpoint})
-	unbound := route.UnboundTCPPorts(spec)
+	reopened := sets.Of(sets.Without(route.UnboundTCPPorts(spec), open))
 	kept := slices.DeleteFunc(slices.Clone(earlier.Endpoint.Ports), func(p swarm.PortConfig) bool {
 		isRouted := len(routed) == 0 || routed[0] == 0 || slices.Contains(routed, uint16(p.TargetPort))
-		return isRouted && slices.Contains(unbound, p) && !slices.Contains(open, p)
+		return isRouted && reopened[p]
 	})
 	return &swarm.EndpointSpec{Mode: earlier.Endpoint.Mode, Ports: kept}
 }

@@ -1,7 +1,6 @@
 package serviceapi
 
 import (
-	"encoding/json"
 	"fmt"
 	"path"
 	"reflect"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/networks/routeapi"
@@ -174,21 +174,26 @@ func modeNames(m swarm.ServiceMode) []string {
 	return names
 }
 
+// specSize returns the size of a spec for its limits, in which a range of ports is one item.
+func specSize(s *swarm.ServiceSpec) int {
+	raw, _ := rangejson.Marshal(s) // Every spec can be written as JSON.
+	return len(raw)
+}
+
 func validateSize(s *swarm.ServiceSpec) error {
-	raw, err := json.Marshal(s)
-	if err != nil {
-		return control.Invalid("service spec: %v", err)
+	const remedy = `or use the host's network ("network_mode: host" or --network host)`
+	ports := len(api.PortsOf(s))
+	if ports > api.MaxPorts {
+		return control.Invalid("ports: %d published ports are too many, as the limit is %d: publish a smaller range, %s", ports, api.MaxPorts, remedy)
 	}
-	if len(raw) <= MaxSpec {
+	size := specSize(s)
+	switch {
+	case size <= MaxSpec:
 		return nil
+	case specSize(&swarm.ServiceSpec{EndpointSpec: s.EndpointSpec}) > size/2:
+		return control.Invalid("ports: %d published ports that do not form ranges are too many: publish them as ranges, %s", ports, remedy)
 	}
-	if ports, _ := json.Marshal(s.EndpointSpec); len(ports) > len(raw)/2 {
-		n := len(s.EndpointSpec.Ports)
-		fitting := max(0, MaxSpec-(len(raw)-len(ports))) * n / len(ports)
-		return control.Invalid("ports: %d published ports are too many, as about %d fit into this service: "+
-			`publish a smaller range, or use the host's network ("network_mode: host" or --network host)`, n, fitting)
-	}
-	return control.Invalid("service spec is too large: %d bytes, at most %d", len(raw), MaxSpec)
+	return control.Invalid("service spec is too large: %d bytes, at most %d", size, MaxSpec)
 }
 
 func validateTask(t *swarm.TaskSpec) error {
@@ -441,6 +446,9 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 		if err := v.RequireVersion(api.Version07, "the label "+api.DroppedMountsLabel); err != nil {
 			return err
 		}
+	}
+	if err := requireRanges(v, spec); err != nil {
+		return err
 	}
 	// The host IPs are validated again here, because the spec that a rollback restores skips the validation
 	// of client requests.
