@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -123,8 +124,9 @@ func containerRow(stack string, s *deployed, c container, truncates bool) format
 		}
 	}
 	publishers := publishersOf(s, c)
-	for _, p := range publishers {
-		ports = append(ports, fmt.Sprintf("%s->%d/%s", p.address(), p.TargetPort, p.Protocol))
+	for _, r := range portRuns(publishers) {
+		address := net.JoinHostPort(r.HostIPs[0].String(), r.PublishedRange().String())
+		ports = append(ports, fmt.Sprintf("%s->%s/%s", address, r.TargetRange(), r.Protocol))
 	}
 	volumes := filter(spec.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeVolume })
 	return format.Row{
@@ -146,6 +148,16 @@ type publisher struct {
 
 func (p publisher) address() string {
 	return net.JoinHostPort(p.URL, strconv.Itoa(int(p.PublishedPort)))
+}
+
+// portRuns returns one item for each range of published ports on one IP address.
+func portRuns(publishers []publisher) []api.PortRun {
+	ports := make([]api.Port, len(publishers))
+	for i, p := range publishers {
+		hostIP, _ := netip.ParseAddr(p.URL) // publishersOf has written the address.
+		ports[i] = api.Port{Protocol: p.Protocol, Target: uint16(p.TargetPort), Published: uint16(p.PublishedPort), HostIPs: []netip.Addr{hostIP}}
+	}
+	return api.RunsOf(ports)
 }
 
 func publishersOf(s *deployed, c container) []publisher {

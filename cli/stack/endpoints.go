@@ -124,10 +124,12 @@ func portRuns(ports []swarm.PortConfig, hostIPs api.HostIPs, state api.Explanati
 		ips := func(p swarm.PortConfig) []netip.Addr { return hostIPs.Of(string(p.Protocol), uint16(p.PublishedPort)) }
 		return p == next && slices.Equal(ips(p), ips(r.PortConfig)) && notListening(state, p) == notListening(state, r.PortConfig)
 	}
+	last := map[swarm.PortConfigProtocol]int{} // The ports of different protocols alternate in a sorted list.
 	for _, p := range ports {
-		if n := len(runs); n > 0 && continues(runs[n-1], p) {
-			runs[n-1].more++
+		if i, ok := last[p.Protocol]; ok && continues(runs[i], p) {
+			runs[i].more++
 		} else {
+			last[p.Protocol] = len(runs)
 			runs = append(runs, portRun{PortConfig: p})
 		}
 	}

@@ -135,14 +135,22 @@ func PortRuns(configs []swarm.PortConfig, bound HostIPs) []PortRun {
 
 // RunsOf returns one item for each range of ports.
 func RunsOf(ports []Port) (runs []PortRun) {
-	// Ranges of different protocols alternate in a sorted list, so each protocol has its own last run.
-	last := map[string]int{}
+	// Ranges of different protocols or IP addresses alternate in a sorted list, so each has its own last run.
+	type kind struct {
+		protocol string
+		hostIP   netip.Addr
+	}
+	last := map[kind]int{}
 	for _, p := range ports {
-		if i, ok := last[p.Protocol]; ok && runs[i].continuesWith(p) {
+		k := kind{protocol: p.Protocol}
+		if len(p.HostIPs) > 0 {
+			k.hostIP = p.HostIPs[0]
+		}
+		if i, ok := last[k]; ok && runs[i].continuesWith(p) {
 			runs[i].Count++
 			continue
 		}
-		last[p.Protocol] = len(runs)
+		last[k] = len(runs)
 		runs = append(runs, PortRun{Port: p, Count: 1})
 	}
 	return splitShortRuns(runs)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -255,6 +256,30 @@ func (t *Table) startOver(cause error) error {
 	return nil
 }
 
+// After many elements were added to a set, the kernel grows its hash table in the background. A listing can miss elements
+// meanwhile, so a table that differs is read again.
+const (
+	readBackAttempts = 3
+	readBackPause    = 50 * time.Millisecond
+)
+
+// readBack reads the whole table, and returns an error if it is not the wanted one.
+func (t *Table) readBack(want *observed) error {
+	for attempt := 1; ; attempt++ {
+		if err := t.read(); err != nil {
+			return err
+		}
+		left := diff(t.live, want)
+		if left.empty() {
+			return nil
+		}
+		if left.rebuild || attempt == readBackAttempts {
+			return fmt.Errorf("the table does not match after writing it: %d elements differ, sets or chains differ: %t", left.size(), left.rebuild)
+		}
+		time.Sleep(readBackPause)
+	}
+}
+
 func (t *Table) write(c *change, want *observed) error {
 	if err := t.open(); err != nil {
 		return err
@@ -270,11 +295,8 @@ func (t *Table) write(c *change, want *observed) error {
 		}
 	}
 	if c.rebuild || c.size() > spotCheckMax {
-		if err := t.read(); err != nil {
+		if err := t.readBack(want); err != nil {
 			return err
-		}
-		if left := diff(t.live, want); !left.empty() {
-			return fmt.Errorf("the table does not match after writing it: %d elements differ, sets or chains differ: %t", left.size(), left.rebuild)
 		}
 		t.live = want
 		return nil

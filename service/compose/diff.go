@@ -71,8 +71,44 @@ type leaf struct {
 // leavesOf returns all scalar values of a service spec, keyed by field path.
 func leavesOf(spec swarm.ServiceSpec) map[string]leaf {
 	into := map[string]leaf{}
+	ports := api.PortsOf(&spec)
+	if len(ports) > 0 {
+		spec.EndpointSpec = &swarm.EndpointSpec{Mode: spec.EndpointSpec.Mode}
+	}
 	leaves(reflect.ValueOf(spec), "", false, into)
+	portLeaves(ports, into)
 	return into
+}
+
+// portLeaves collects the values of published ports. A range of ports is one item of the list.
+func portLeaves(ports []swarm.PortConfig, into map[string]leaf) {
+	// Only ports with the same name and mode can form a range.
+	alike := map[swarm.PortConfig][]swarm.PortConfig{}
+	for _, p := range ports {
+		kind := swarm.PortConfig{Name: p.Name, PublishMode: p.PublishMode}
+		alike[kind] = append(alike[kind], p)
+	}
+	type item struct {
+		first swarm.PortConfig
+		api.PortRun
+	}
+	var items []item
+	for first, all := range alike {
+		for _, r := range api.PortRuns(all, nil) {
+			first.Protocol = swarm.PortConfigProtocol(r.Protocol)
+			first.TargetPort, first.PublishedPort = uint32(r.Target), uint32(r.Published)
+			items = append(items, item{first, r})
+		}
+	}
+	slices.SortStableFunc(items, func(a, b item) int { return api.ComparePorts(a.first, b.first) })
+	for i, it := range items {
+		path := "EndpointSpec.Ports[" + strconv.Itoa(i) + "]"
+		leaves(reflect.ValueOf(it.first), path, true, into)
+		if it.Count > 1 {
+			into[path+".TargetPort"] = leaf{text: it.TargetRange().String()}
+			into[path+".PublishedPort"] = leaf{it.PublishedRange().String(), it.Published == 0}
+		}
+	}
 }
 
 // leaves collects the scalar values nested in v. A value behind a pointer, in a list or in a map counts as

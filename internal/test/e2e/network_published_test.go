@@ -68,6 +68,21 @@ func (b *netBed) besideBridge(t *testing.T) {
 	testbed.Must(t, b.h.Shoal("service", "rm", "bridged"))
 }
 
+// wideRange tests a range of ports that fits into a Raft entry only as one item.
+func (b *netBed) wideRange(t *testing.T) {
+	create(t, b.h, "-d", "--name", "ranged", "--publish", "20000-22000:80/udp", testbed.WebV1)
+	testbed.Eventually(t, patience, running(t, b.h, "ranged", 1))
+	for _, target := range b.bed.Hosts() {
+		for _, port := range []string{"20000", "22000"} {
+			testbed.Eventually(t, patience, func() error {
+				_, err := b.bed.Client().AskUDP(target.IP.String()+":"+port, "hello", 2*time.Second)
+				return err
+			})
+		}
+	}
+	testbed.Must(t, b.h.Shoal("service", "rm", "ranged"))
+}
+
 // chosen tests host-mode ports that have no published port number. The node must choose and report a port,
 // and that port must still work after the daemon restarts.
 func (b *netBed) chosen(t *testing.T) {

@@ -75,6 +75,7 @@ func TestNetworks(t *testing.T) {
 	t.Run("names", b.names)
 	t.Run("published", b.published)
 	t.Run("published beside the engine's bridge", b.besideBridge)
+	t.Run("a wide range of ports", b.wideRange)
 	t.Run("published by a number of the node's", b.chosen)
 	t.Run("isolation", b.isolation)
 	t.Run("clients that a service allows", b.allowFrom)

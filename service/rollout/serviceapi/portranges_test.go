@@ -56,3 +56,22 @@ func TestLimitsOfPorts(t *testing.T) {
 		controltest.WantError(t, err, errdefs.IsInvalidArgument, want)
 	}
 }
+
+func TestRangesNeedUpgradedNodes(t *testing.T) {
+	w := controltest.New(t)
+	w.Upgraded("node1", false)
+	w.Create(controltest.Spec("small", controltest.Publish(udpPorts(10, 1)...)))
+
+	large := controltest.Spec("large", controltest.Publish(udpPorts(3000, 1)[10:]...))
+	_, err := serviceapi.Create(t.Context(), w.Control, large, "")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "a service with 2990 published ports needs cluster version 0.7")
+
+	bound := controltest.Spec("bound", controltest.Publish(udpPorts(20, 1)[10:]...))
+	bound.Labels = map[string]string{api.HostIPLabel: "127.0.0.1:10010-10015/udp"}
+	_, err = serviceapi.Create(t.Context(), w.Control, bound, "")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "a range of ports in the label shoal.host-ip needs cluster version 0.7")
+
+	w.Upgraded("node1", true)
+	w.Create(large)
+	w.Create(bound)
+}
