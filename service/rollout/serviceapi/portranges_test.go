@@ -62,9 +62,9 @@ func TestRangesNeedUpgradedNodes(t *testing.T) {
 	w.Upgraded("node1", false)
 	w.Create(controltest.Spec("small", controltest.Publish(udpPorts(10, 1)...)))
 
-	large := controltest.Spec("large", controltest.Publish(udpPorts(3000, 1)[10:]...))
+	large := controltest.Spec("large", controltest.Publish(udpPorts(3000, 1)[20:]...))
 	_, err := serviceapi.Create(t.Context(), w.Control, large, "")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "a service with 2990 published ports needs cluster version 0.7")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "a service with 2980 published ports needs cluster version 0.7")
 
 	bound := controltest.Spec("bound", controltest.Publish(udpPorts(20, 1)[10:]...))
 	bound.Labels = map[string]string{api.HostIPLabel: "127.0.0.1:10010-10015/udp"}
