@@ -155,12 +155,12 @@ compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Com
 
 # The go test commands measure single components: raft, the store, the scheduler,
 # the mesh's table, and the network between nodes.
-bench: build ## measure against Docker and Docker Swarm (as root)
+bench: build $(COMPOSE) ## measure against Docker and Docker Swarm (as root)
 	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap zstd
 	-@command -v nginx >/dev/null || $(MAKE) -s bin/nginx/usr/sbin/nginx
 	-@command -v caddy >/dev/null || $(MAKE) -s bin/caddy/usr/bin/caddy
 	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin:$(CURDIR)/bin/caddy/usr/bin" \
-		$(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(ROUNDS) -volume-gb $(GB)
+		$(GO) run ./internal/test/bench -shoal bin/shoal -compose $(COMPOSE) -rounds $(ROUNDS) -volume-gb $(GB)
 	$(GO) test -run '^$$' -bench . -benchmem -benchtime 1s ./cluster ./cluster/store ./service/rules/scheduler ./lb/nft
 	$(GO) test -run '^$$' -bench BetweenNodes ./network/netkit/meshtest
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench 'GitPush|BranchPreview' -benchtime $(ROUNDS)x -timeout 30m ./internal/test/e2e
@@ -169,13 +169,16 @@ bench: build ## measure against Docker and Docker Swarm (as root)
 	SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -run '^$$' -bench KeepLogs -benchtime 1x ./internal/test/e2e
 	$(GO) test -run '^$$' -bench Meter -benchtime 60x ./network/netkit/meshtest
 
-.PHONY: bench-swarm bench-released
+.PHONY: bench-swarm bench-compose bench-released
 
 # Each round of these comparisons creates two clusters, so ROUNDS has a lower default than for `make bench`.
 BENCH_PAIR := $(GO) run ./internal/test/bench -shoal bin/shoal -rounds $(if $(filter file,$(origin ROUNDS)),3,$(ROUNDS))
 
 bench-swarm: setup build ## measure shoal beside Docker Swarm, print the table and draw docs/images/swarm.svg (ROUNDS=3; as root)
 	$(BENCH_PAIR) -against swarm -svg docs/images/swarm.svg
+
+bench-compose: setup build $(COMPOSE) ## measure everyday commands beside Docker Compose (ROUNDS=3; as root)
+	$(BENCH_PAIR) -only levels -compose $(COMPOSE)
 
 bench-released: setup build ## measure this build beside the last release, and mark what is worse (ROUNDS=3; as root)
 	@scripts/setup.sh wrk

@@ -31,6 +31,8 @@ func main() {
 		against = flag.String("against", "", `run only the comparison with "swarm", or with the last release ("released")`)
 		picture = flag.String("svg", "", "file for a picture of the comparison with Docker Swarm")
 
+		compose = flag.String("compose", "", "program of the current Docker Compose, for levels")
+
 		volumeGB     = flag.Float64("volume-gb", 10, "size of the large file of volumes; the disk needs twice that")
 		volumeRounds = flag.Int("volume-rounds", 1, "how often volumes are copied")
 		volumeParts  = flag.String("volume-parts", "large,small,limit,postgres", "what to measure of volumes")
@@ -40,7 +42,7 @@ func main() {
 	)
 	flag.Parse()
 	l := &lab{
-		shoalPath: *shoal, manyName: *bed + "-many", rounds: *rounds,
+		shoalPath: *shoal, composePath: *compose, manyName: *bed + "-many", rounds: *rounds,
 		volumeGB: *volumeGB, volumeRounds: max(*volumeRounds, 1), volumeParts: strings.Split(*volumeParts, ","),
 		replicationGB: *replicationGB, replicationFiles: *replicationFiles,
 	}
@@ -83,6 +85,7 @@ func experiments() []experiment {
 		{"deploy", deploy},
 		{"edit", edit},
 		{"editlarge", editLarge},
+		{"levels", levels},
 		{"idle", idle},
 		{"figures", figures},
 		{"command", commandStart},
@@ -119,6 +122,7 @@ func names() (ns []string) {
 // with its own Docker engine, and a client host. The hosts are in a testbed that is removed afterwards.
 type lab struct {
 	shoalPath   string
+	composePath string
 	manyName    string // name of the testbed for experiments that need several hosts
 	shoal, peer *testbed.Host
 	client      *testbed.Host

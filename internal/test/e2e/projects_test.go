@@ -34,6 +34,7 @@ func runComposeProjects(t *testing.T, bed *testbed.Bed, debian testbed.Debian) {
 		if err := imports.Wait(); err != nil {
 			t.Fatal(err)
 		}
+		t.Run("FirstStart", func(t *testing.T) { mariaDBFirstStart(t, bed.Host(0)) })
 	}
 
 	// Parallel subtests would queue behind all other tests, and keep the hosts up until then.

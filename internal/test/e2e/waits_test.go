@@ -76,3 +76,17 @@ func (r real) firstStart(t *testing.T) {
 	testbed.Must(t, r.m.Shoal("exec", "first", "pg_isready", "-h", "127.0.0.1"))
 	testbed.Must(t, r.m.Shoal("service", "rm", "first"))
 }
+
+// mariaDBFirstStart is like firstStart. The public images of MySQL and MariaDB start their temporary server with --skip-networking.
+func mariaDBFirstStart(t *testing.T, h *testbed.Host) {
+	const script = `options="--no-defaults --user=mysql --datadir=/tmp/data --socket=/tmp/db.sock --innodb-log-file-size=8M"
+		mariadb-install-db $options --skip-test-db >/dev/null || exit
+		mariadbd $options --skip-networking &
+		until mariadb-admin --socket=/tmp/db.sock ping; do sleep 0.2; done
+		sleep 5 && mariadb-admin --socket=/tmp/db.sock shutdown && wait && exec mariadbd $options`
+	create(t, h, "--name", "first-mariadb", "--constraint", "node.role==manager", "--health-interval", "1h",
+		"--health-cmd", "mariadb-admin --socket=/tmp/db.sock ping", "127.0.0.1:9/mariadb", "sh", "-c", script)
+	// The server answers a ping even if it refuses the login, so this fails only if nothing listens on the TCP port.
+	testbed.Must(t, h.Shoal("exec", "first-mariadb", "mariadb-admin", "--protocol=tcp", "--host=127.0.0.1", "ping"))
+	testbed.Must(t, h.Shoal("service", "rm", "first-mariadb"))
+}
