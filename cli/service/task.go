@@ -282,8 +282,8 @@ func (v taskView) row(ctx context.Context, task swarm.Task, name string) format.
 // taskPorts formats the ports that a task publishes on its own node.
 func taskPorts(ports []swarm.PortConfig) string {
 	var out []string
-	for _, p := range ports {
-		out = append(out, fmt.Sprintf("*:%d->%d/%s", p.PublishedPort, p.TargetPort, p.Protocol))
+	for _, r := range api.PortRuns(ports, nil) {
+		out = append(out, fmt.Sprintf("*:%s->%s/%s", r.PublishedRange(), r.TargetRange(), r.Protocol))
 	}
 	return strings.Join(out, ",")
 }

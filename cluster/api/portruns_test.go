@@ -19,15 +19,21 @@ func TestPortRunsNameEachRangeOnce(t *testing.T) {
 		ports = append(ports, swarm.PortConfig{Protocol: "tcp", TargetPort: port, PublishedPort: port})
 		ports = append(ports, swarm.PortConfig{Protocol: "udp", TargetPort: port, PublishedPort: port})
 	}
+	for port := uint32(20000); port <= 20010; port++ {
+		ports = append(ports, swarm.PortConfig{Protocol: "tcp", TargetPort: 80, PublishedPort: port})
+	}
 	bound, err := api.ParseHostIPs("127.0.0.1:10010-10020/udp")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
 	for _, r := range api.PortRuns(ports, bound) {
-		got = append(got, r.Name())
+		got = append(got, r.Name()+" to "+r.TargetRange().String())
 	}
-	want := []string{"9000/tcp", "9001/tcp", "10000-10020/tcp", "10000-10009/udp", "127.0.0.1:10010-10020/udp"}
+	want := []string{
+		"9000/tcp to 9000", "9001/tcp to 9001", "10000-10020/tcp to 10000-10020", "10000-10009/udp to 10000-10009",
+		"127.0.0.1:10010-10020/udp to 10010-10020", "20000-20010/tcp to 80",
+	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -12,6 +12,10 @@ import (
 // that many fit into MaxBody.
 const MaxPorts = 40_000
 
+// ManyPorts is about the number of ports that fit into a spec without ranges. Only a spec with more ports is rewritten to have
+// ranges, so a smaller one stays as every node can read it.
+const ManyPorts = 1000
+
 // ComparePorts defines a sort order for published ports, so that lists of ports can be compared. The order of
 // ports in a spec has no meaning, and the Docker CLI has changed it between versions.
 func ComparePorts(a, b swarm.PortConfig) int {
@@ -91,10 +95,12 @@ func (s *Service) WebPorts() (out []uint16) {
 // Name formats the port for messages, as in 127.0.0.1:5432/tcp, or 5432/tcp if the port is bound to all IP addresses.
 func (p Port) Name() string { return PortRun{Port: p, Count: 1}.Name() }
 
-// PortRun is a range of published ports that starts with Port. The target ports are consecutive, too.
+// PortRun is a range of published ports that starts with Port.
 type PortRun struct {
 	Port
 	Count int
+	// HasOneTarget is set for a range such as 8000-8100:80. Otherwise the target ports are consecutive, too.
+	HasOneTarget bool
 }
 
 // Name is like Port.Name, as in 10000-20000/udp.
@@ -116,7 +122,7 @@ func (r PortRun) PublishedRange() PortRange {
 
 // TargetRange returns the target ports.
 func (r PortRun) TargetRange() PortRange {
-	return PortRange{First: r.Target, Last: r.Target + uint16(r.Count-1)}
+	return PortRange{First: r.Target, Last: r.at(r.Count - 1).Target}
 }
 
 // minPortRun is the length from which messages name a range. Fewer consecutive ports usually have different purposes.
@@ -133,55 +139,63 @@ func PortRuns(configs []swarm.PortConfig, bound HostIPs) []PortRun {
 	return RunsOf(ports)
 }
 
-// RunsOf returns one item for each range of ports.
-func RunsOf(ports []Port) (runs []PortRun) {
+// RunsOf returns one item for each range of ports, and one for each other port, in the order of the list.
+func RunsOf(ports []Port) (out []PortRun) {
 	// Ranges of different protocols or IP addresses alternate in a sorted list, so each has its own last run.
 	type kind struct {
 		protocol string
 		hostIP   netip.Addr
 	}
-	last := map[kind]int{}
-	for _, p := range ports {
+	last := map[kind]*PortRun{}
+	runOf := make([]*PortRun, len(ports))
+	for i, p := range ports {
 		k := kind{protocol: p.Protocol}
 		if len(p.HostIPs) > 0 {
 			k.hostIP = p.HostIPs[0]
 		}
-		if i, ok := last[k]; ok && runs[i].continuesWith(p) {
-			runs[i].Count++
-			continue
+		if last[k] == nil || !last[k].extend(p) {
+			last[k] = &PortRun{Port: p, Count: 1}
 		}
-		last[k] = len(runs)
-		runs = append(runs, PortRun{Port: p, Count: 1})
+		runOf[i] = last[k]
 	}
-	return splitShortRuns(runs)
+	isListed := map[*PortRun]bool{}
+	for i, r := range runOf {
+		switch {
+		case r.Count < minPortRun:
+			out = append(out, PortRun{Port: ports[i], Count: 1})
+		case !isListed[r]:
+			isListed[r] = true
+			out = append(out, *r)
+		}
+	}
+	return out
 }
 
-func (r PortRun) continuesWith(p Port) bool {
-	next := r.at(r.Count)
-	return p.Target == next.Target && p.Published == next.Published && slices.Equal(p.HostIPs, r.HostIPs)
+// extend adds a port to the run if it is the next one, and reports whether it is.
+func (r *PortRun) extend(p Port) bool {
+	longer := *r
+	if r.Count == 1 {
+		longer.HasOneTarget = p.Target == r.Target && r.Published != 0
+	}
+	next := longer.at(r.Count)
+	if p.Target != next.Target || p.Published != next.Published || !slices.Equal(p.HostIPs, r.HostIPs) {
+		return false
+	}
+	longer.Count++
+	*r = longer
+	return true
 }
 
 // at returns the port at an index of the run.
 func (r PortRun) at(i int) Port {
 	p := r.Port
-	p.Target += uint16(i)
+	if !r.HasOneTarget {
+		p.Target += uint16(i)
+	}
 	if p.Published != 0 {
 		p.Published += uint16(i)
 	}
 	return p
-}
-
-func splitShortRuns(runs []PortRun) (out []PortRun) {
-	for _, r := range runs {
-		if r.Count >= minPortRun {
-			out = append(out, r)
-			continue
-		}
-		for i := range r.Count {
-			out = append(out, PortRun{Port: r.at(i), Count: 1})
-		}
-	}
-	return out
 }
 
 // Overlaps reports whether two published ports conflict, so that they cannot both be open on the same node.

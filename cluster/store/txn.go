@@ -165,7 +165,8 @@ const maxWithoutRanges = 16 << 10
 
 // appendObject appends the JSON of an object in a form that every manager can read.
 func (v *View) appendObject(out []byte, o api.Object) ([]byte, error) {
-	if v.DataVersion() < api.Version07 {
+	isData := o.Kind() == api.KindChunk || o.Kind() == api.KindAuditBlock // These are large, and have no ports.
+	if isData || v.DataVersion() < api.Version07 {
 		return leanjson.Append(out, o)
 	}
 	return rangejson.Append(out, o, maxWithoutRanges)

@@ -59,7 +59,10 @@ func (c converter) hostIPs(path string, s types.ServiceConfig) (label string, wr
 		return "", c.checker.errorAt(path+".ports", "a port on host IP address %s has no published port number, which is "+
 			"required when other ports of the service use a different IP address: set a published port number", chosen)
 	}
-	return entries.Joined().String(), nil
+	if len(entries) > api.ManyPorts {
+		entries = entries.Joined()
+	}
+	return entries.String(), nil
 }
 
 // needsAddress reports whether a deployment may refuse a port that does not name its IP address: a TCP port of a database,

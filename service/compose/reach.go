@@ -44,8 +44,8 @@ func (c converter) endpoint(path string, ports []types.ServicePortConfig, d *typ
 			return api.SocketPort{Protocol: string(p.Protocol), Number: uint16(p.PublishedPort)}
 		})
 	}
-	// The sort is stable, so that the ports of a range with two protocols alternate regularly, and are stored as a range.
-	slices.SortStableFunc(e.Ports, func(a, b swarm.PortConfig) int { return cmp.Compare(a.PublishedPort, b.PublishedPort) })
+	// This sort is not stable, but it gives the same order as the Docker CLI, which sorts in the same way.
+	sort.Slice(e.Ports, func(i, j int) bool { return e.Ports[i].PublishedPort < e.Ports[j].PublishedPort })
 	return e, wrong
 }
 

@@ -82,7 +82,7 @@ var limits = []struct {
 }
 
 // ground lists the packages that every package may import.
-var ground = []string{"cluster/api", "cluster/lib"}
+var ground = []string{"cluster/api", "cluster/lib", "cluster/rangejson"}
 
 // clientPackages lists the packages that work without a daemon.
 var clientPackages = []string{

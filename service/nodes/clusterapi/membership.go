@@ -16,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
 // JoinRequest is what a new node sends to join the cluster.
@@ -111,6 +112,9 @@ func Admit(ctx context.Context, c *control.Control, a JoinRequest) (*NodeCredent
 			if err := control.CheckManagerVersion(&tx.View, api.VersionOf(a.Features), remedy); err != nil {
 				return err
 			}
+		}
+		if err := checkReadsRanges(&tx.View, api.VersionOf(a.Features)); err != nil {
+			return err
 		}
 		if out, err = issueNodeCredentials(c, tx, cl, a.Request, nodeID, role); err != nil {
 			return err
@@ -275,4 +279,18 @@ func LeaveNode(ctx context.Context, c *control.Control, nodeID string) error {
 		}
 		return tx.Put(n)
 	})
+}
+
+// checkReadsRanges refuses a node that could not read the ports of a service. Every node serves published ports.
+func checkReadsRanges(v *store.View, version api.ClusterVersion) error {
+	if version >= api.Version07 {
+		return nil
+	}
+	for s := range v.Services.All() {
+		if specs.NeedsRanges(&s.Spec) {
+			const text = "a service has a range of ports that needs shoal %s: upgrade shoal on this machine before it joins"
+			return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(text, api.Version07))
+		}
+	}
+	return nil
 }

@@ -36,7 +36,7 @@ func validateBefore(s *swarm.ServiceSpec) error {
 	if scheduled, _ := orchestrator.CheckSchedule(s); scheduled || api.Job(s.Mode) { // validateSettings reports schedule errors.
 		why = "is a job, and jobs have no updates that could wait for the command: run the command at the start of the job instead"
 	}
-	if size := specSize(s); size > maxSpecWithBefore {
+	if size := specs.Size(s); size > maxSpecWithBefore {
 		why = fmt.Sprintf("has a spec of %d bytes, and the limit with this label is %d: move data into configs", size, maxSpecWithBefore)
 	}
 	if why != "" {

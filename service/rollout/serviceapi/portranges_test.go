@@ -2,6 +2,7 @@ package serviceapi_test
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -46,6 +47,20 @@ func TestARangeOfPortsIsOneItem(t *testing.T) {
 	controltest.WantError(t, err, errdefs.IsInvalidArgument, "port '15000' is already in use by service 'pbx'")
 }
 
+func TestARangeInAnyOrderIsOneItem(t *testing.T) {
+	w := controltest.New(t)
+	var ports []swarm.PortConfig
+	for _, udp := range udpPorts(3000, 1) {
+		tcp := udp
+		tcp.Protocol = "tcp"
+		ports = append(ports, tcp, udp)
+	}
+	rand.New(rand.NewPCG(1, 2)).Shuffle(len(ports), func(i, j int) { ports[i], ports[j] = ports[j], ports[i] })
+	if s := w.Create(controltest.Spec("turn", controltest.Publish(ports...))); len(s.Endpoint.Ports) != len(ports) {
+		t.Errorf("%d ports are published", len(s.Endpoint.Ports))
+	}
+}
+
 func TestLimitsOfPorts(t *testing.T) {
 	w := controltest.New(t)
 	for want, ports := range map[string][]swarm.PortConfig{
@@ -59,19 +74,23 @@ func TestLimitsOfPorts(t *testing.T) {
 
 func TestRangesNeedUpgradedNodes(t *testing.T) {
 	w := controltest.New(t)
+	const refusal = "a large range of ports, or a range in the label shoal.host-ip, needs cluster version 0.7"
 	w.Upgraded("node1", false)
 	w.Create(controltest.Spec("small", controltest.Publish(udpPorts(10, 1)...)))
 
 	large := controltest.Spec("large", controltest.Publish(udpPorts(3000, 1)[20:]...))
 	_, err := serviceapi.Create(t.Context(), w.Control, large, "")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "a service with 2980 published ports needs cluster version 0.7")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, refusal)
 
 	bound := controltest.Spec("bound", controltest.Publish(udpPorts(20, 1)[10:]...))
 	bound.Labels = map[string]string{api.HostIPLabel: "127.0.0.1:10010-10015/udp"}
 	_, err = serviceapi.Create(t.Context(), w.Control, bound, "")
-	controltest.WantError(t, err, errdefs.IsFailedPrecondition, "a range of ports in the label shoal.host-ip needs cluster version 0.7")
+	controltest.WantError(t, err, errdefs.IsFailedPrecondition, refusal)
 
 	w.Upgraded("node1", true)
-	w.Create(large)
 	w.Create(bound)
+	id := w.Create(large).ID
+
+	w.Upgraded("node1", false)
+	w.Change(id, func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
 }

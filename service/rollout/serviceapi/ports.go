@@ -2,7 +2,6 @@ package serviceapi
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -44,21 +43,6 @@ func validateEndpoint(e *swarm.EndpointSpec) error {
 			return control.Invalid("EndpointSpec: duplicate published ports provided: %d/%s twice", p.PublishedPort, p.Protocol)
 		}
 		seen[key{p.Protocol, p.PublishedPort}] = true
-	}
-	return nil
-}
-
-// requireRanges refuses a spec that needs ranges of ports, while the cluster has nodes that cannot read them.
-func requireRanges(v *store.View, spec *swarm.ServiceSpec) error {
-	if api.HostIPsOf(spec.Labels).HasRange() {
-		return v.RequireVersion(api.Version07, "a range of ports in the label "+api.HostIPLabel)
-	}
-	ports := api.PortsOf(spec)
-	if len(ports) == 0 {
-		return nil
-	}
-	if raw, _ := json.Marshal(spec); len(raw) > MaxSpec { // Every spec can be written as JSON.
-		return v.RequireVersion(api.Version07, fmt.Sprintf("a service with %d published ports", len(ports)))
 	}
 	return nil
 }

@@ -104,10 +104,10 @@ func setCanaryBase(v *store.View, s, old *api.Service) {
 		return
 	}
 	tasks := specs.WorkloadOf(&stable.Spec).Tasks
-	if fitsIn(tasks.Template, maxCanaryBase) {
+	if fitsIn(v, tasks.Template, maxCanaryBase) {
 		s.CanaryBase = &tasks.Template
 	}
-	if fitsIn(tasks, maxCanaryBase) {
+	if fitsIn(v, tasks, maxCanaryBase) {
 		s.CanaryBaseLabels = tasks.Labels
 	}
 }

@@ -52,7 +52,7 @@ func recordAdopted(tx *store.Tx, old, s *api.Service) error {
 	adopted.Scope = old.Scope()
 	next := api.Clone(r)
 	next.Adopted = &adopted
-	if !fitsIn(next, MaxLeftRevision) {
+	if !fitsIn(&tx.View, next, MaxLeftRevision) {
 		if r.Adopted == nil {
 			return nil
 		}
@@ -61,8 +61,11 @@ func recordAdopted(tx *store.Tx, old, s *api.Service) error {
 	return tx.Put(next)
 }
 
-// fitsIn reports whether a value has at most this many bytes in JSON.
-func fitsIn(value any, limit int) bool {
+// fitsIn reports whether a value takes at most this many bytes in the store.
+func fitsIn(v *store.View, value any, limit int) bool {
+	if v.DataVersion() >= api.Version07 {
+		return specs.Size(value) <= limit
+	}
 	raw, err := json.Marshal(value)
 	return err == nil && len(raw) <= limit
 }
@@ -143,7 +146,7 @@ func newRevision(tx *store.Tx, s *api.Service, found []api.NodeImage) (*api.Revi
 	}
 	// The first record tells this revision from one without a record, whose settings may have changed unrecorded.
 	r.Adopted = new(specs.WorkloadOf(&s.Spec).Adopted())
-	if !fitsIn(r, MaxLeftRevision) {
+	if !fitsIn(&tx.View, r, MaxLeftRevision) {
 		r.Adopted = nil
 	}
 	return r, tx.Put(r)

@@ -14,7 +14,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
-	"github.com/shoal-cluster/shoal/cluster/rangejson"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/networks/routeapi"
@@ -28,7 +27,7 @@ const (
 	minMemory = 4 << 20
 	// MaxSpec limits the size of an encoded service spec. An update writes the spec up to three times
 	// (current, previous, revision) in one transaction, and store.MaxTxn limits the size of that transaction.
-	MaxSpec = 128 << 10
+	MaxSpec = specs.MaxSize
 	// minHealth is the shortest duration that the engine accepts in a health check.
 	minHealth = time.Millisecond
 )
@@ -174,23 +173,17 @@ func modeNames(m swarm.ServiceMode) []string {
 	return names
 }
 
-// specSize returns the size of a spec for its limits, in which a range of ports is one item.
-func specSize(s *swarm.ServiceSpec) int {
-	raw, _ := rangejson.Marshal(s) // Every spec can be written as JSON.
-	return len(raw)
-}
-
 func validateSize(s *swarm.ServiceSpec) error {
 	const remedy = `or use the host's network ("network_mode: host" or --network host)`
 	ports := len(api.PortsOf(s))
 	if ports > api.MaxPorts {
 		return control.Invalid("ports: %d published ports are too many, as the limit is %d: publish a smaller range, %s", ports, api.MaxPorts, remedy)
 	}
-	size := specSize(s)
+	size := specs.Size(s)
 	switch {
 	case size <= MaxSpec:
 		return nil
-	case specSize(&swarm.ServiceSpec{EndpointSpec: s.EndpointSpec}) > size/2:
+	case specs.Size(&swarm.ServiceSpec{EndpointSpec: s.EndpointSpec}) > size/2:
 		return control.Invalid("ports: %d published ports that do not form ranges are too many: publish them as ranges, %s", ports, remedy)
 	}
 	return control.Invalid("service spec is too large: %d bytes, at most %d", size, MaxSpec)
@@ -447,8 +440,10 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 			return err
 		}
 	}
-	if err := requireRanges(v, spec); err != nil {
-		return err
+	if specs.NeedsRanges(spec) && (old == nil || !specs.NeedsRanges(old)) {
+		if err := v.RequireVersion(api.Version07, "a large range of ports, or a range in the label "+api.HostIPLabel+","); err != nil {
+			return err
+		}
 	}
 	// The host IPs are validated again here, because the spec that a rollback restores skips the validation
 	// of client requests.

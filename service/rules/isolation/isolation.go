@@ -11,6 +11,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 )
 
 // All returns everything that a user can allow an isolated copy.
@@ -38,9 +39,19 @@ type record struct {
 	Networks []swarm.NetworkAttachmentConfig `json:",omitempty"`
 }
 
+// label returns the record as the value of api.IsolationLabel.
+func (r record) label() string {
+	marshal := json.Marshal
+	if len(r.Ports) > api.ManyPorts {
+		marshal = rangejson.Marshal
+	}
+	raw, _ := marshal(r) // A record has only strings, numbers and lists.
+	return string(raw)
+}
+
 func recordOf(labels map[string]string) (r record, isIsolated bool) {
 	value, isIsolated := labels[api.IsolationLabel]
-	_ = json.Unmarshal([]byte(value), &r) // A label that cannot be read allows nothing, and gives nothing back.
+	_ = rangejson.Unmarshal([]byte(value), &r) // A label that cannot be read allows nothing, and gives nothing back.
 	return r, isIsolated
 }
 
@@ -54,8 +65,7 @@ func Allowed(labels map[string]string) (allowed []api.Allowance, isIsolated bool
 func WithWithheldLabels(value string, edit func(map[string]string) map[string]string) string {
 	r, _ := recordOf(map[string]string{api.IsolationLabel: value})
 	r.Labels = edit(r.Labels)
-	raw, _ := json.Marshal(r) // A record has only strings, numbers and lists.
-	return string(raw)
+	return r.label()
 }
 
 // Isolate takes from a spec the HTTP routes, published ports, schedule and outbound connections, except for those that are
@@ -92,9 +102,8 @@ func Isolate(spec *swarm.ServiceSpec, allowed []api.Allowance, isOwnNetwork func
 	if api.Job(spec.Mode) && !s.hasPorts() && !api.OnIngress(spec.Labels) {
 		s.Allowed = slices.DeleteFunc(s.Allowed, func(a api.Allowance) bool { return a == api.AllowRoutes || a == api.AllowPorts })
 	}
-	raw, err := json.Marshal(s.record)
-	spec.Labels[api.IsolationLabel] = string(raw)
-	return s.notes, err
+	spec.Labels[api.IsolationLabel] = s.label()
+	return s.notes, nil
 }
 
 // Undo gives a spec back what Isolate has taken. The spec gets its own copies of what Isolate or Undo changes.

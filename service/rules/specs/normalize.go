@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // Normalize fills in the defaults that Swarm stores with every spec, so that a
@@ -83,6 +85,10 @@ func Normalize(in swarm.ServiceSpec) swarm.ServiceSpec {
 		if p.PublishMode == "" {
 			p.PublishMode = swarm.PortConfigPublishModeIngress
 		}
+	}
+	// The order of ports has no meaning, but only sorted ports form ranges. Docker's CLI mixes the protocols irregularly.
+	if len(s.EndpointSpec.Ports) > api.ManyPorts {
+		slices.SortFunc(s.EndpointSpec.Ports, api.ComparePorts)
 	}
 	return s
 }

@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -58,7 +58,7 @@ func (d *execution) save(ctx context.Context) error {
 	if d.checkpoint.Target.Release != 0 {
 		phase = api.DeploymentRollingBack
 	}
-	raw, err := json.Marshal(d.checkpoint)
+	raw, err := rangejson.Marshal(d.checkpoint)
 	if err == nil {
 		err = d.journal.Save(ctx, phase, raw)
 	}

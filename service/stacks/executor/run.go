@@ -5,7 +5,6 @@ package executor
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
+	"github.com/shoal-cluster/shoal/cluster/rangejson"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/deploy/decide"
@@ -254,7 +254,7 @@ func executionOf(cluster *Cluster, job Job) (*execution, error) {
 		run.Detach, run.Timeout = false, 0
 	}
 	if len(job.Checkpoint) > 0 {
-		if err := json.Unmarshal(job.Checkpoint, run.checkpoint); err != nil {
+		if err := rangejson.Unmarshal(job.Checkpoint, run.checkpoint); err != nil {
 			return nil, fmt.Errorf("read the state of the deployment: %w", err)
 		}
 	}
