@@ -247,7 +247,7 @@ func (c *checker) entry(s *source, key, value *yaml.Node, path, pattern string) 
 		c.findings = append(c.findings, finding{pos: pos, path: p, support: Refused, note: "there is no such field" + c.suggest(q), isUnknown: true})
 		return false
 	case field.Support != Honored:
-		if !hasNoEffect(value) && !c.makesSidecar(q, follow(value).Value) {
+		if !hasNoEffect(value) && !c.makesSidecar(q, follow(value).Value) && !c.hasOnlyRestrictions(q, value) {
 			c.findings = append(c.findings, finding{pos: pos, path: p, support: field.Support, note: field.Note})
 		}
 		return false

@@ -110,10 +110,14 @@ func cloneMap[M ~map[K]V, K comparable, V any](m M) M {
 	return out
 }
 
-// finish completes the converted services. Under SwarmSemantics, it only adds warnings and applies volumes_from.
+// finish completes the converted services. Under SwarmSemantics, it only adds warnings and restrictions, and
+// applies volumes_from.
 func (c converter) finish(out *Stack, written *types.Project) error {
 	if c.semantics != ComposeSemantics {
 		c.warnContainerRoutes()
+		for i := range out.Services {
+			noteRestrictions(&out.Services[i], c.model.Services[out.Services[i].Key])
+		}
 		return c.shareVolumes(out)
 	}
 	var wrong []error

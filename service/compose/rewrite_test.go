@@ -313,8 +313,8 @@ func TestComposeRefusals(t *testing.T) {
 // TestSwarmNamesUp checks that docker stack deploy's semantics point to "shoal up" for what only it honors.
 func TestSwarmNamesUp(t *testing.T) {
 	for _, fields := range []string{
-		"network_mode: none", "container_name: one", "links: ['db:database']", `restart: "no"`, "shm_size: 1g",
-		"security_opt: [no-new-privileges]", "labels: [traefik.enable=true]", "labels: [shoal.http=a.test]",
+		"network_mode: host", "container_name: one", "links: ['db:database']", `restart: "no"`, "shm_size: 1g",
+		"security_opt: [seccomp=unconfined]", "labels: [traefik.enable=true]", "labels: [shoal.http=a.test]",
 		"depends_on: {db: {condition: service_completed_successfully}}",
 	} {
 		c, err := convertAs(t, SwarmSemantics, webWith(fields))

@@ -111,14 +111,11 @@ func (r *rewriter) rewritePlatform(path string, s *types.ServiceConfig) {
 	placement.Constraints = append(slices.Clip(placement.Constraints), "node.platform.arch=="+architecture)
 }
 
-// setSecurityOptions converts security_opt. Docker accepts both "=" and ":" after the name of an option.
+// setSecurityOptions converts security_opt.
 func (c converter) setSecurityOptions(out *Service, s types.ServiceConfig) (wrong error) {
 	p := out.Spec.TaskTemplate.ContainerSpec.Privileges
 	for _, option := range s.SecurityOpt {
-		name, value := option, ""
-		if i := strings.IndexAny(option, "=:"); i >= 0 {
-			name, value = option[:i], option[i+1:]
-		}
+		name, value := cutOption(option)
 		known := true
 		switch {
 		case name == "no-new-privileges":

@@ -161,7 +161,7 @@ func (c converter) healthcheck(path string, h *types.HealthCheckConfig) (*contai
 		}
 		return &container.HealthConfig{Test: []string{"NONE"}}, nil
 	}
-	if len(h.Test) > 0 && h.Test[0] != "CMD" && h.Test[0] != "CMD-SHELL" && h.Test[0] != "NONE" {
+	if IsIgnoredHealthTest(h.Test) {
 		c.warn(path+".healthcheck.test", `Docker Engine ignores this health check: begin the list with "CMD", as in ["CMD", %q]`, h.Test[0])
 	}
 	out := &container.HealthConfig{Test: h.Test}

@@ -131,6 +131,8 @@ type Service struct {
 	DefaultUpdate bool `json:",omitempty"`
 	// DefaultRestart is true if ComposeSemantics has chosen the restart policy. Docker Compose would not restart the service.
 	DefaultRestart bool `json:",omitempty"`
+	// Restrictions are not in Spec yet: the plan applies them. They are empty with ComposeSemantics.
+	Restrictions []Restriction `json:",omitempty"`
 }
 
 // Condition is the state that a service must reach before the services that depend on it are created or updated.

@@ -215,8 +215,7 @@ var Fields = []Field{
 	{"services.*.mem_swappiness", Refused, "not available for services"},
 	{"services.*.memswap_limit", Refused, "not available for services"},
 	{"services.*.models", Refused, "running AI models is not supported"},
-	{"services.*.network_mode", Warned, "only service:NAME is honored, which makes the service a sidecar; " +
-		"otherwise the service is attached to its networks, also with none; " +
+	{"services.*.network_mode", Warned, "only none and service:NAME are honored; with host and bridge, the service is attached to its networks; " +
 		"for host networking, use an external network with the name host"},
 	{"services.*.networks", Honored, ""},
 	{"services.*.networks.*.aliases", Honored, ""},
@@ -284,7 +283,7 @@ var Fields = []Field{
 	{"services.*.secrets[].uid", Honored, ""},
 	{"services.*.secrets[].gid", Honored, ""},
 	{"services.*.secrets[].mode", Honored, ""},
-	{"services.*.security_opt", Warned, "docker stack deploy ignores this field too"},
+	{"services.*.security_opt", Warned, "only no-new-privileges is honored; the engine's default profiles and labels apply"},
 	{"services.*.shm_size", Warned, "mount a tmpfs at /dev/shm"},
 	{"services.*.stdin_open", Honored, ""},
 	{"services.*.stop_grace_period", Honored, ""},

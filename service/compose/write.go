@@ -84,6 +84,9 @@ func differenceComments(stack string, text []byte, services map[string]swarm.Ser
 	notes := map[string][]string{}
 	for _, s := range back.Services {
 		had := services[s.Key]
+		for _, r := range s.Restrictions {
+			s.Spec = r.Apply(s.Spec)
+		}
 		next := withDeployedValues(s.Spec, had)
 		if now, before := next.TaskTemplate.ContainerSpec, had.TaskTemplate.ContainerSpec; !slices.Equal(now.Env, before.Env) &&
 			slices.Equal(now.Env, slices.Sorted(slices.Values(before.Env))) {

@@ -77,6 +77,7 @@ func TestWriteSaysWhatIsMissing(t *testing.T) {
 	s := &specs[0]
 	s.TaskTemplate.ContainerSpec.Image = "nginx:1.27@sha256:" + strings.Repeat("a", 64)
 	s.TaskTemplate.ContainerSpec.Privileges.NoNewPrivileges = true
+	s.TaskTemplate.ContainerSpec.Privileges.Seccomp = &swarm.SeccompOpts{Mode: swarm.SeccompModeUnconfined}
 	s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeCluster, Source: "a\n  evil: {image: x}", Target: "/a\u0085b"}}
 	s.TaskTemplate.ContainerSpec.Env = []string{"B=$HOME", "A=" + "x\n# y"}
 	out, err := Write("shop", specs, networks)
@@ -84,7 +85,8 @@ func TestWriteSaysWhatIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"# omitted from this file because Compose has no field for this setting: TaskTemplate.ContainerSpec.Privileges.NoNewPrivileges: true\n",
+		"# omitted from this file because Compose has no field for this setting: TaskTemplate.ContainerSpec.Privileges.Seccomp.Mode: unconfined\n",
+		"- no-new-privileges\n",
 		`Mounts[0].Source: a\n  evil: {image: x}` + "\n", `/a\u0085b` + "\n", "image: nginx:1.27\n", "B: $$HOME\n",
 	} {
 		if !strings.Contains(string(out), want) {

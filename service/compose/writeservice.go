@@ -121,6 +121,9 @@ func (w writer) service(key string, s swarm.ServiceSpec) map[string]any {
 	}
 	f.set("ulimits", limits)
 	f.set("oom_score_adj", box.OomScoreAdj)
+	if copied(box.Privileges).NoNewPrivileges {
+		f[securityOptField] = []any{"no-new-privileges"}
+	}
 	if p := box.Privileges; p != nil && p.CredentialSpec != nil {
 		credentials := fields{}
 		credentials.set("file", p.CredentialSpec.File)

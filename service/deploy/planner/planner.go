@@ -153,6 +153,7 @@ func (p *planner) planStack(ctx context.Context) error {
 	p.describeLeftovers()
 	if p.purpose == ForDryRun {
 		p.askAboutOverridePorts()
+		p.askAboutHealthChecks()
 		p.warnOfRevertedChanges()
 		p.warnOfChangedVariables()
 		p.askAboutLostValues()

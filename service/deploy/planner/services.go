@@ -61,6 +61,7 @@ func (p *planner) completeSpec(op Operation) (notes []string) {
 	}
 	notes = append(p.avoidRolledBack(op), p.applyComposeRules(op)...)
 	op.Service.Spec = api.WithKeptVolumes(op.Service.Spec, p.result.lastSpec(op.Name, op.Had))
+	p.applyRestrictions(op)
 	return notes
 }
 

@@ -31,6 +31,8 @@ type State struct {
 	Volumes []api.VolumeStatus
 	// Down has the last specs of the services that "down" has removed.
 	Down []swarm.ServiceSpec
+	// EarlierFiles is set only if a service has restrictions.
+	EarlierFiles compose.EarlierFiles
 	// Labeled has the names and labels of the services of all stacks, because routes can refer to each other.
 	Labeled []swarm.ServiceSpec
 	// Routes has the routes that the cluster serves. It is set only if the stack has Traefik labels.

@@ -55,7 +55,12 @@ func snapshot(ctx context.Context, c *control.Control, in planner.Input, purpose
 		isForeign := func(v api.VolumeStatus) bool { return v.Stack != in.Stack.Name }
 		state.Volumes = slices.DeleteFunc(volumeapi.List(ctx, c, false), isForeign)
 	}
-	return masked(c, state), nil
+	state = masked(c, state)
+	// The plan shows only whether the files had a restriction, and only for the services that the caller sees.
+	if slices.ContainsFunc(in.Stack.Services, func(s compose.Service) bool { return len(s.Restrictions) > 0 }) {
+		state.EarlierFiles = compose.EarlierFilesOf(variableapi.SourcesOf(c.View(), in.Stack.Name))
+	}
+	return state, nil
 }
 
 // masked hides the values that the caller may not see. An exact plan would confirm guesses of them.

@@ -32,7 +32,7 @@ services:
         name: web
     pull_policy: always
     pull_refresh_after: 24h
-    security_opt: [no-new-privileges]
+    security_opt: [seccomp=unconfined]
     shm_size: 64M
     userns_mode: host
     volumes:
