@@ -90,7 +90,7 @@ func TestAdviceAboutEncryptedFilesCanBePasted(t *testing.T) {
 	}{
 		"env file":  {webWith("env_file: values.age"), upOffline, 1},
 		"variables": {webWith("environment: ['A=${KEY:?}']"), upOffline + " --env-file values.age", 1},
-		"secret":    {webWith("secrets: [a]") + "secrets: {a: {file: values.age}}", upOffline, 0},
+		"secret":    {webWith("secrets: [a]") + "secrets: {a: {file: values.age}}", upOffline, 1},
 		"import":    {webWith("init: true"), "env import values.age", 1},
 	} {
 		t.Run(name, func(t *testing.T) {

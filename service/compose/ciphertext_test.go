@@ -71,6 +71,9 @@ func TestForgottenDecryption(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, c.file), []byte(encryptedSample(t, c.file)), 0o600); err != nil {
 				t.Fatal(err)
 			}
+			if _, questions := loadAfter(t, without, &api.ComposeSources{}); len(questions) != 1 {
+				t.Errorf("in a first deployment without keys: %v", questions)
+			}
 			ciphertext, questions := loadAfter(t, without, plain)
 			if len(questions) != 1 || questions[0].Subject != c.file || !strings.Contains(questions[0].Text, "add --decrypt") {
 				t.Errorf("without keys: %v", questions)

@@ -62,7 +62,7 @@ func (c converter) plainObject(where, path string, data []byte) ([]byte, error) 
 	advice := "add " + c.disk.keysFlag + " to decrypt the file, unless the tasks decrypt it"
 	key, isSecret := strings.CutPrefix(where, "secrets.")
 	if isSecret && kind != encrypted.Plain {
-		c.disk.noteEncryptedSecret(key, path)
+		c.noteEncryptedSecret(key, path)
 	}
 	switch {
 	case kind == encrypted.Plain:

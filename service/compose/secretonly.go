@@ -92,8 +92,13 @@ func (p *Project) deployedName(stack, key string) string {
 	return scope(stack, key)
 }
 
-// deployedContainer returns the container that a service has in the cluster, or nil. It asks the cluster only once.
+// deployedContainer returns the container that a service has in the cluster, or nil.
 func (s *inputs) deployedContainer(service string) *swarm.ContainerSpec {
+	return s.deployedContainers()[service]
+}
+
+// deployedContainers returns the containers of the stack's services, by the service's name. It asks the cluster only once.
+func (s *inputs) deployedContainers() map[string]*swarm.ContainerSpec {
 	if s == nil {
 		return nil
 	}
@@ -105,5 +110,5 @@ func (s *inputs) deployedContainer(service string) *swarm.ContainerSpec {
 			s.deployed[spec.Name] = spec.TaskTemplate.ContainerSpec
 		}
 	}
-	return s.deployed[service]
+	return s.deployed
 }
