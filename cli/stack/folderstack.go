@@ -63,7 +63,7 @@ func stackOfFolder(ctx context.Context, cli *command.CLI, changes bool) (string,
 		if err != nil {
 			return "", fmt.Errorf("find the stacks of this project: %w; name the stack instead", err)
 		}
-		if isOwn || claim.named && name == claim.stack {
+		if isOwn || name == claim.stack && claim.ownsByName(ctx, cli) {
 			own = append(own, name)
 		}
 	}

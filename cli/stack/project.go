@@ -88,7 +88,7 @@ func findProject(ctx context.Context, cli *command.CLI, in command.Input, usesCl
 
 // claimOf returns the claim of a Compose project to its stack, or to the preview environment that the flags name.
 func claimOf(project *compose.Discovery, in command.Input) projectClaim {
-	claim := projectClaim{stack: project.Name, flag: "--project-name", named: !project.NamedByFolder}
+	claim := projectClaim{stack: project.Name, flag: "--project-name", named: !project.NamedByFolder, namedByFile: project.NamedByFile}
 	if in.Changed("preview") {
 		claim.stack = api.PreviewStack(project.Name, in.Text("preview"))
 		claim.previewOf = project.Name
@@ -109,9 +109,13 @@ type projectClaim struct {
 	// named is true if the user has chosen the stack's name. flag is the flag that sets the name.
 	named bool
 	flag  string
+	// namedByFile is true if that choice is in a file. Templates and copies of a folder have the same file, so such a name
+	// gives no right to a stack that is known to be another project's.
+	namedByFile bool
 	// adoptsUnknown is true if the caller has its own way to tell that a stack without an origin came from a folder.
 	adoptsUnknown bool
-	// confirm, if it is not nil, decides about a stack whose folder may be an earlier workspace of this project.
+	// confirm, if it is not nil, decides about a stack whose folder may be an earlier workspace of this project,
+	// or whose name is in a file.
 	// CI jobs have run "shoal deploy DIR" in a new folder each time since before origins were recorded.
 	confirm func(api.Question) error
 	// removes is true if the command removes the stack instead of deploying it. deletesData is true if the command
@@ -155,10 +159,14 @@ func (c projectClaim) checkRecorded(cli *command.CLI, recorded api.Origin) error
 	}
 	sameHost := recorded.Host == c.origin.Host
 	otherCheckout := !sameHost || recorded.Dir != c.origin.Dir
+	if c.namedByFile {
+		c.named = false
+	}
+	mayBeMeant := deploy.MayHaveMoved(recorded, c.origin) || c.namedByFile && !deploy.SameProject(recorded, c.origin)
 	switch {
-	case c.confirm != nil && !c.named && deploy.MayHaveMoved(recorded, c.origin):
-		text := fmt.Sprintf(`stack %s %s; this folder would replace it. If this is the same project, add "%s %[1]s". `+
-			"If not, choose another name with %[3]s", c.stack, from, c.flag)
+	case c.confirm != nil && !c.named && mayBeMeant:
+		text := fmt.Sprintf(`stack %s %s; this folder would replace it. If this is the same project, add "%s %s". `+
+			"If not, choose another name with %[3]s", c.stack, from, c.flag, cmp.Or(c.previewOf, c.stack))
 		return c.confirm(api.Question{Kind: api.QuestionOtherFolder, Subject: c.stack, Text: text})
 	case !deploy.SameProject(recorded, c.origin), otherCheckout && c.deletesData:
 		return c.refuseUnlessNamed(cli, from)
@@ -213,6 +221,17 @@ func (c projectClaim) isRecorded(ctx context.Context, cli *command.CLI) bool {
 	defer cancel()
 	isOwn, err := isStackOf(ctx, cli, c.stack, c.origin)
 	return err == nil && isOwn
+}
+
+// ownsByName reports whether the stack's name is enough for a command to use the stack.
+func (c projectClaim) ownsByName(ctx context.Context, cli *command.CLI) bool {
+	if !c.namedByFile {
+		return c.named
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	recorded, _ := cli.Cluster().StackOrigin(ctx, c.stack) // A role may use a stack without the right to read its origin.
+	return recorded == api.Origin{} || deploy.SameProject(recorded, c.origin)
 }
 
 // isStackOf reports whether a stack was deployed from a project's folder, from another checkout of its repository, or from git.

@@ -52,7 +52,7 @@ func OpenProject(ctx context.Context, cli *command.CLI, in command.Input) (*Proj
 	if p.RemovesOrphans, err = files.input.Discovery.Switch("COMPOSE_REMOVE_ORPHANS"); err != nil {
 		return nil, err
 	}
-	if _, err := cli.API(); err != nil || claim.named {
+	if _, err := cli.API(); err != nil || claim.named && (cli.OnlyReads || claim.ownsByName(ctx, cli)) {
 		return p, err
 	}
 	if cli.OnlyReads {
@@ -129,7 +129,7 @@ func ExpandServiceNames(ctx context.Context, cli *command.CLI, targets []command
 	}
 	for _, t := range targets {
 		full := fullName(t.Name, claim.stack, services)
-		if full != "" && !isTaken(ctx, cli, t.Name) && (claim.named || claim.isRecorded(ctx, cli)) {
+		if full != "" && !isTaken(ctx, cli, t.Name) && (claim.ownsByName(ctx, cli) || claim.isRecorded(ctx, cli)) {
 			t.Rename(full)
 		}
 	}

@@ -177,6 +177,12 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
+	switch {
+	case claim.namedByFile && in.Bool("dry-run"):
+		claim.confirm = func(q api.Question) error { return cli.WarnOnce(ctx, []api.Question{q}) }
+	case claim.namedByFile && files.confirm != nil:
+		claim.confirm = func(q api.Question) error { return files.confirm([]api.Question{q}) }
+	}
 	if err := claim.check(ctx, cli); err != nil {
 		return err // The refusal is not recorded, because the stack's history belongs to the other project.
 	}
@@ -250,7 +256,7 @@ func needsTurn(ctx context.Context, cli *command.CLI, in command.Input, stack *c
 // reportUpFailure records in the stack's history that "shoal up" has failed before it changed anything, so that
 // "shoal up || shoal stack rollback" does not undo the previous release. It leaves the history of other projects alone.
 func reportUpFailure(ctx context.Context, cli *command.CLI, in command.Input, claim projectClaim, err error) error {
-	if in.Bool("dry-run") || !claim.named && !claim.isRecorded(ctx, cli) {
+	if in.Bool("dry-run") || !claim.ownsByName(ctx, cli) && !claim.isRecorded(ctx, cli) {
 		return err
 	}
 	return deploy.Deployer{Cluster: cli.Cluster()}.RecordRefusal(ctx, claim.stack, claim.origin, err)

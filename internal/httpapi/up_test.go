@@ -132,6 +132,34 @@ func TestUpKeepsProjectsApart(t *testing.T) {
 	u.run("swarm", up, 0)
 }
 
+// TestNameInAFileIsNoClaim deploys copies of a template, which all have its name.
+func TestNameInAFileIsNoClaim(t *testing.T) {
+	u := newProjectUser(t, map[string]string{
+		"one/compose.yaml": "name: app\n" + idleProject,
+		"two/compose.yaml": "name: app\n" + idleProject,
+		"env/compose.yaml": idleProject, "env/.env": "COMPOSE_PROJECT_NAME=app",
+	})
+	u.run("one", upOffline, 0)
+	for _, dir := range []string{"two", "env"} {
+		for _, command := range []string{upOffline, "down", "compose stop"} {
+			u.run(dir, command, 1, "another folder", "--project-name app")
+			u.wroteOnly()
+		}
+		u.run(dir, "env set A=1", 1, "another folder")
+		u.run(dir, "stack rollback", 1, "not deployed from this project")
+		u.run(dir, "compose ps", 0)
+	}
+	u.run("two", upOffline+" -p app", 0)
+	u.run("two", upOffline, 0, "!another folder")
+
+	// The workspace of the last CI job is gone.
+	if err := os.RemoveAll(filepath.Join(u.root, "two")); err != nil {
+		t.Fatal(err)
+	}
+	u.run("one", upOffline, 1, `If this is the same project, add "--project-name app"`)
+	u.run("one", upOffline+" --yes", 0)
+}
+
 // TestDownAdvice checks that the advice for deleting volumes names no command that removes the folder's default project.
 func TestDownAdvice(t *testing.T) {
 	u := newProjectUser(t, map[string]string{"shop/compose.yaml": idleProject})

@@ -63,7 +63,7 @@ func TestWarningsAboutFilesAppearOnce(t *testing.T) {
 	u := newProjectUser(t, map[string]string{"shop/compose.yaml": project("A: $ONE"), "ci/compose.yaml": "\n\n" + project("A: $ONE, B: $TWO")})
 	u.run("shop", upOffline, 0, "ONE is not set")
 	u.run("shop", upOffline, 0, "!ONE")
-	u.run("ci", upOffline, 0, "!ONE", "TWO is not set")
+	u.run("ci", upOffline+" -p shop", 0, "!ONE", "TWO is not set")
 	u.run("ci", upOffline+" --dry-run", 0, "ONE is not set", "TWO is not set")
 	u.run("ci", "stack deploy --compose --resolve-image never shop", 0, "ONE is not set")
 
@@ -71,11 +71,11 @@ func TestWarningsAboutFilesAppearOnce(t *testing.T) {
 	if got := u.standingWarnings(); len(got) != 1 || !strings.Contains(got[0], "TWO is not set") {
 		t.Errorf("the standing warnings are %q, want only the one about TWO", got)
 	}
-	u.run("shop", upOffline, 0)
+	u.run("shop", upOffline+" -p shop", 0)
 	if diff := cmp.Diff([]string(nil), u.standingWarnings()); diff != "" {
 		t.Errorf("standing warnings after the fix (-want +got):\n%s", diff)
 	}
-	u.run("ci", upOffline, 0, "TWO is not set")
+	u.run("ci", upOffline+" -p shop", 0, "TWO is not set")
 }
 
 // warnsOnce requires a warning from the next deployment, and afterwards only from a dry run and for doctor.
@@ -148,5 +148,5 @@ services:
 	u.run("other", upOffline+" --dry-run", 0, "!hunter-two", "db://app:[redacted]@db", "slow > fast", "app:v1.2.3 > app:v1.2.4")
 	u.run("other", upOffline+" --dry-run --format json", 0, "!hunter-two", "[redacted]")
 	u.run("other", "stack plan --compose --resolve-image never shop", 0, "!hunter-two", "[redacted]")
-	u.run("other", "env set --dry-run PASSWORD=rotated", 0, "!hunter-two", "[redacted]")
+	u.run("other", "env set --stack shop --dry-run PASSWORD=rotated", 0, "!hunter-two", "[redacted]")
 }

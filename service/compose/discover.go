@@ -42,6 +42,8 @@ type Discovery struct {
 	Name string
 	// NamedByFolder is true if Name is derived from the name of Dir, because the user has not chosen a name.
 	NamedByFolder bool
+	// NamedByFile is true if Name comes from a local Compose file or env file, which a copy of the folder has, too.
+	NamedByFile bool
 	// Dir is the project directory, which is the base of relative paths.
 	Dir string
 	// Files holds the paths of the Compose files, as messages show them.
@@ -309,6 +311,7 @@ func (d *Discovery) chooseName() error {
 		if err := CheckProjectName(d.Name); err != nil {
 			return fmt.Errorf("%s=%s: %w", projectNameVariable, d.Name, err)
 		}
+		d.NamedByFile = d.in.Env[projectNameVariable] == "" && len(d.in.Artifacts) == 0
 		return nil
 	}
 	var written string
@@ -326,6 +329,7 @@ func (d *Discovery) chooseName() error {
 		return fmt.Errorf("the top-level name: %w", err)
 	}
 	d.NamedByFolder = written == ""
+	d.NamedByFile = written != "" && len(d.in.Artifacts) == 0
 	written = cmp.Or(written, filepath.Base(d.Dir))
 	if d.Name = loader.NormalizeProjectName(written); d.Name == "" {
 		return fmt.Errorf("cannot derive a project name from %q, which has no ASCII letters or digits: choose a name with --project-name", written)
