@@ -145,7 +145,6 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, what
 	removedVolumes := volumes.toRemove(in, what)
 	before := func() error {
 		announceVolumes(cli, in, removedVolumes)
-		warnOfEndedMaintenance(ctx, cli, stack, func(service string) bool { return volumes.services[service] })
 		if what.Before == nil {
 			return nil
 		}
@@ -175,15 +174,6 @@ func removeProject(ctx context.Context, cli *command.CLI, in command.Input, what
 		return command.ExitError{Code: command.ExitTimedOut, Msg: msg}
 	}
 	return err
-}
-
-// warnOfEndedMaintenance warns if a service that is about to be removed is in maintenance mode.
-func warnOfEndedMaintenance(ctx context.Context, cli *command.CLI, stack string, isRemoved func(service string) bool) {
-	routes, _ := cli.Cluster().HTTPRoutes(ctx) // A role may allow the removal without allowing this list.
-	if slices.ContainsFunc(routes, func(r api.HTTPRoute) bool { return r.Maintenance != nil && isRemoved(r.Service) }) {
-		cli.Warnf(`removing the services ends their maintenance mode, so the next "up" opens the site: `+
-			`to close it again, run "shoal http maintenance on %s" afterwards`, stack)
-	}
 }
 
 // stackVolumes returns the volumes that have the label of a stack.

@@ -51,6 +51,13 @@ type HTTPMaintenance struct {
 	IsForStack bool `json:",omitempty"`
 }
 
+// KeptMaintenance is the maintenance mode of services that "down" has removed. They get it back when they are created again.
+type KeptMaintenance struct {
+	// Stack is the mode of the whole stack. Services has the modes of single services, by their names.
+	Stack    *HTTPMaintenance            `json:",omitempty"`
+	Services map[string]*HTTPMaintenance `json:",omitempty"`
+}
+
 // DefaultRetryAfter is the default of HTTPMaintenance.RetryAfter.
 const DefaultRetryAfter = 60
 

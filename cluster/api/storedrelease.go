@@ -68,6 +68,8 @@ type StoredStack struct {
 	Origin Origin
 	// Isolation is set if the stack has a copy of the data of another stack.
 	Isolation *StackIsolation `json:",omitempty"`
+	// Maintenance stays until a user turns maintenance mode off, or runs "stack rm".
+	Maintenance *KeptMaintenance `json:",omitempty"`
 
 	// The numbers below decide between overlapping deployments; see DeploymentHeader. Last is that of the deployment that
 	// began last. Winner is the highest of a deployment that has taken over the stack.

@@ -184,8 +184,6 @@ func TestCommandsSayWhatTheyLeaveUndone(t *testing.T) {
 	u.wroteOnly("/content/match") // That request only compares the files.
 	u.run("shop", "compose run web true", 1, "would not get the edits of ./app.conf", `"up -d web"`)
 	u.run("shop", "compose run -v .:/src web", 1, `--volume ".:/src"`, "does not have this folder")
-	u.run("shop", "http maintenance on shop", 0)
-	u.run("shop", "down", 0, "ends their maintenance mode")
 }
 
 func TestAnotherCheckoutIsNotAnEdit(t *testing.T) {

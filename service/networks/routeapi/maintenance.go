@@ -1,6 +1,7 @@
 package routeapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -9,9 +10,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // These limits keep the setting small, because every node gets it for each service.
@@ -43,13 +46,39 @@ func BeginMaintenance(ctx context.Context, c *control.Control, name string, m ap
 	return setMaintenance(ctx, c, services, &m)
 }
 
-// EndMaintenance ends the maintenance mode of a stack or a service.
+// EndMaintenance ends the maintenance mode of a stack or a service, also while "down" has removed it.
 func EndMaintenance(ctx context.Context, c *control.Control, name string) error {
-	services, _, err := findServices(c, name)
-	if err != nil {
+	services, isStack, notFound := findServices(c, name)
+	if notFound == nil && !isStack {
+		name = services[0].Spec.Name
+	}
+	if err := setMaintenance(ctx, c, services, nil); err != nil {
 		return err
 	}
-	return setMaintenance(ctx, c, services, nil)
+	if wasKept, err := endKeptMaintenance(ctx, c, name); wasKept || err != nil {
+		return err
+	}
+	return notFound
+}
+
+// endKeptMaintenance deletes the mode that "down" has recorded for a stack or a service, and reports whether there was one.
+func endKeptMaintenance(ctx context.Context, c *control.Control, name string) (wasKept bool, err error) {
+	for s := range c.View().StoredStacks.All() {
+		isNamed := s.Maintenance != nil && (s.Stack == name || s.Maintenance.Services[name] != nil)
+		if !isNamed || !c.Grant().May(access.Read, access.Services, s.Stack) {
+			continue
+		}
+		if err := c.May(access.Update, access.Services, "", s.Stack); err != nil {
+			return true, err
+		}
+		return true, c.Store.Update(ctx, func(tx *store.Tx) error {
+			if s.Stack == name {
+				return releases.ForgetMaintenance(tx, name)
+			}
+			return releases.EditMaintenance(tx, s.Stack, func(kept *api.KeptMaintenance) { delete(kept.Services, name) })
+		})
+	}
+	return false, nil
 }
 
 // findServices returns the services of the stack with a name, or else the service with that name or ID.
@@ -88,16 +117,21 @@ func setMaintenance(ctx context.Context, c *control.Control, services []*api.Ser
 }
 
 // StackMaintenance returns the maintenance mode for a new service of a stack, or nil.
-func StackMaintenance(v *store.View, stack string) *api.HTTPMaintenance {
+func StackMaintenance(v *store.View, stack, service string) *api.HTTPMaintenance {
 	if stack == "" {
 		return nil
 	}
+	kept := cmp.Or(releases.Stack(v, stack).Maintenance, &api.KeptMaintenance{})
+	ofStack := kept.Stack
 	for s := range v.Services.By(store.ByStack, stack) {
 		if s.Maintenance != nil && s.Maintenance.IsForStack {
-			return s.Maintenance
+			return cmp.Or(kept.Services[service], s.Maintenance)
+		}
+		if s.Spec.Name != service {
+			ofStack = nil // The services that exist are more recent than the record.
 		}
 	}
-	return nil
+	return cmp.Or(kept.Services[service], ofStack)
 }
 
 // CheckPages refuses labels for error and maintenance pages that name no usable config.

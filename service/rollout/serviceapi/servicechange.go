@@ -455,7 +455,7 @@ func setDerivedFields(c *control.Control, tx *store.Tx, s, old *api.Service, ch 
 		starts = recordUpdate(s, old, ch.Rollback, w, now)
 	default:
 		orchestrator.RecordCreation(s, now.UTC())
-		s.Maintenance = cmp.Or(s.Maintenance, routeapi.StackMaintenance(&tx.View, s.Spec.Labels[api.StackLabel]))
+		s.Maintenance = cmp.Or(s.Maintenance, routeapi.StackMaintenance(&tx.View, s.Spec.Labels[api.StackLabel], s.Spec.Name))
 		if api.Job(s.Spec.Mode) {
 			s.JobStatus = &swarm.JobStatus{LastExecution: now.UTC()}
 		}

@@ -149,6 +149,9 @@ func (r *removal) step(ctx context.Context) (endpoint.RemovalPhase, error) {
 		if _, err := releaseapi.MarkDown(ctx, r.c, r.stack, r.Services); err != nil && r.KeepsReleases {
 			return "", err
 		}
+		if err := r.c.Store.Update(ctx, r.recordMaintenance); err != nil {
+			return "", err
+		}
 		if r.OnlyBegins {
 			return endpoint.RemovalWaiting, nil
 		}
@@ -174,6 +177,14 @@ func (r *removal) step(ctx context.Context) (endpoint.RemovalPhase, error) {
 		return endpoint.RemovalFailed, nil
 	}
 	return r.lastPhase(), nil
+}
+
+// recordMaintenance lets maintenance mode outlast "down", and ends it with "stack rm".
+func (r *removal) recordMaintenance(tx *store.Tx) error {
+	if r.KeepsReleases || len(r.Services) > 0 {
+		return releases.KeepMaintenance(tx, r.stack, r.Services)
+	}
+	return releases.ForgetMaintenance(tx, r.stack)
 }
 
 func (r *removal) report(o api.StackObject, err error) {
