@@ -80,7 +80,7 @@ func (s *invocation) deployCommit(ctx context.Context, cli *command.CLI, in comm
 	if job.DryRun {
 		result.Plan, err = stack.PlanCommit(ctx, within.CLI, job)
 	} else {
-		result.Began, err = stack.DeployCommit(ctx, within.CLI, job)
+		result, err = stack.DeployCommit(ctx, within.CLI, job)
 	}
 	result.ExitCode, result.Error = within.exitStatus(err)
 	return json.NewEncoder(visible.Raw(cli.Out)).Encode(result)

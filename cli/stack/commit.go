@@ -21,9 +21,9 @@ import (
 var defaultComposeFiles = []string{"compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml", "stack.yaml", "stack.yml", "docker-stack.yml"}
 
 // DeployCommit deploys one commit of a stack that is deployed from a git repository (GitOps). The process
-// must be sandboxed to the commit's files, and its working directory must be their root directory. The result
-// began is true if the commit has passed all checks, which means that the cluster may have been changed.
-func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began bool, err error) {
+// must be sandboxed to the commit's files, and its working directory must be their root directory. The caller
+// completes the result with the exit code and the text of the error.
+func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (result api.GitResult, err error) {
 	out := &printer{cli: cli, outcome: &outcome{}}
 	run := func() error {
 		options, err := commitOptions(cli, job)
@@ -46,14 +46,17 @@ func DeployCommit(ctx context.Context, cli *command.CLI, job api.GitJob) (began 
 		}
 		planner.MarkStoppedByFile(stack)
 		out.printNotes(stack)
-		return out.result(out.deployer().Deploy(ctx, stack, options))
+		err = out.deployer().Deploy(ctx, stack, options)
+		result.IsOutage = api.ReasonOf(err).Code == api.ReasonRegistryOutage
+		return out.result(err)
 	}
 	if job.Keys.IsZero() {
 		err = withMaskedErrors(cli, job.Stack, run)
 	} else {
 		err = withRedaction(cli, job.Stack, true, run)
 	}
-	return out.outcome.hasBegun, err
+	result.Began = out.outcome.hasBegun
+	return result, err
 }
 
 // commitOptions returns the options for deploying a commit. The working directory must be the commit's root directory.

@@ -160,7 +160,11 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 		case api.GitDeployed:
 			return nil
 		case api.GitRefused:
-			return command.ExitError{Code: last.ExitCode, Msg: last.String() + "\nNothing was changed. The next commit will be deployed automatically."}
+			next := "The next commit will be deployed automatically."
+			if last.AwaitsRegistry() {
+				next = "The managers will try this commit again."
+			}
+			return command.ExitError{Code: last.ExitCode, Msg: last.String() + "\nNothing was changed. " + next}
 		default:
 			return command.ExitError{Code: last.ExitCode, Msg: last.String()}
 		}

@@ -148,12 +148,22 @@ type GitDeployment struct {
 	Rollbacks string `json:",omitempty"`
 	// Retries counts how often a webhook has had the commit tried again with the same images.
 	Retries int `json:",omitempty"`
+	// Outages counts the attempts in a row that were refused because a registry did not answer.
+	Outages int `json:",omitempty"`
 	// NewImages is set if the commit is deployed again because of new images. It lists them, separated by commas.
 	NewImages string `json:",omitempty"`
 	// Unfetched lists the paths of the submodules and Git LFS files that could not be fetched. Tolerated lists
 	// those that the stack has always been deployed without. Both have one path in each line.
 	Unfetched string `json:",omitempty"`
 	Tolerated string `json:",omitempty"`
+}
+
+// maxOutages ends the attempts after two and a half hours, because the registry may have been removed for good.
+const maxOutages = 10
+
+// AwaitsRegistry reports whether the leader tries the commit again, because only a registry that did not answer has refused it.
+func (d *GitDeployment) AwaitsRegistry() bool {
+	return d.State == GitRefused && !d.Rebuild && d.Outages > 0 && d.Outages < maxOutages
 }
 
 // String describes the state of the commit's deployment.
@@ -278,6 +288,8 @@ type GitResult struct {
 	Error    string
 	// Began is true if the deployment started. It is false if the commit was rejected before anything was changed.
 	Began bool
+	// IsOutage is true if the commit was rejected while a registry did not answer.
+	IsOutage bool `json:",omitempty"`
 	// Plan is the result of a dry run.
 	Plan *GitPlan `json:",omitempty"`
 }

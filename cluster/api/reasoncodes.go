@@ -75,6 +75,7 @@ const (
 	ReasonSuperseded           ReasonCode = "Superseded"           // A later deployment, rollback or removal has taken over the stack. Fields: Name.
 	ReasonStackBusy            ReasonCode = "StackBusy"            // The deployment must wait for another deployment of the stack.
 	ReasonCanceled             ReasonCode = "Canceled"             // A user has canceled the deployment of the stack. Fields: Name.
+	ReasonRegistryOutage       ReasonCode = "RegistryOutage"       // A deployment was refused while a registry did not answer about a tag that it has resolved before.
 	ReasonUnanswered           ReasonCode = "Unanswered"           // The change needs an answer to a question of its dry run. Name is the question's ID. Fields: Name.
 	ReasonNodeHasData          ReasonCode = "NodeHasData"          // A node cannot leave or be removed, because the cluster would lose data with it.
 	ReasonNoRoomForPoint       ReasonCode = "NoRoomForPoint"       // A node does not have enough free disk space for a restore point.

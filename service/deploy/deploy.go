@@ -188,6 +188,8 @@ type deployment struct {
 	shown transcript
 	// hasWaited is as in Turn.
 	hasWaited bool
+	// hasMetOutage is set if a registry has not answered about a tag that it has resolved before.
+	hasMetOutage bool
 	// known has the warnings to omit.
 	known KnownWarnings
 }

@@ -84,7 +84,10 @@ func (d *deployment) lookUp(ctx context.Context, image, auth string) planner.Loo
 			continue // After "down", the lookup only tells whether the tag has moved.
 		}
 		if container := s.Spec.TaskTemplate.ContainerSpec; container != nil && hasResolved(container.Image, image) {
-			return resolveAgain(ctx, d.docker, d.cluster, found, auth)
+			found = resolveAgain(ctx, d.docker, d.cluster, found, auth)
+			hasAnswered := found.Failure == "" || found.IsMissing || found.IsOnlyOnNodes || found.IsLoginExpired
+			d.hasMetOutage = d.hasMetOutage || !hasAnswered
+			return found
 		}
 	}
 	return found

@@ -23,6 +23,9 @@ func (d *deployment) launch(ctx context.Context, makePlan func() (*Plan, error))
 		return d.refuse(ctx, err)
 	}
 	plan, err := d.acceptedPlan(ctx, makePlan)
+	if err != nil && d.hasMetOutage && api.ReasonOf(err).Code == "" {
+		err = api.WithCode(err, api.ReasonRegistryOutage)
+	}
 	if err == nil {
 		err = d.prepare(ctx, plan)
 	}

@@ -193,6 +193,10 @@ func (d *deployment) finish(ctx context.Context, result api.GitResult) {
 func outcome(d api.GitDeployment, result api.GitResult, now time.Time) api.GitDeployment {
 	reason, _, _ := strings.Cut(result.Error, "\n") // Keep only the first line, because further lines may contain a task's log.
 	d.EndedAt, d.ExitCode, d.Reason = now, result.ExitCode, strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
+	d.Outages++
+	if !result.IsOutage {
+		d.Outages = 0
+	}
 	switch {
 	case result.ExitCode == 0:
 		d.State = api.GitDeployed

@@ -12,7 +12,7 @@ import (
 )
 
 // fetch downloads the ref's commit and prepares its deployment. It returns nil if there is no new commit.
-// again is set if a recheck has decided to deploy the last commit again.
+// again is set if a recheck or a retry has decided to deploy the last commit again.
 func (f *follower) fetch(ctx context.Context, g *api.GitStack, have string, again *repeat) (*deployment, error) {
 	if g.PreviewOf != "" && have != "" && g.Asked == g.Looked && g.Problem == "" {
 		return nil, nil // The original stack's poll finds new commits.
@@ -98,6 +98,7 @@ func (f *follower) download(ctx context.Context, g *api.GitStack, from source, h
 		d.record.Retries = maxRetries // Downloading this commit again cannot succeed.
 	case again != nil && found.Hash == g.Last.Commit:
 		d.record.Retries, d.record.NewImages = again.retries, again.newImages
+		d.record.Outages = again.outages
 	case repeatsDeployedCommit(g, found.Hash):
 		d.markAsRebuild()
 	}

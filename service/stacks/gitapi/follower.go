@@ -206,6 +206,11 @@ func (f *follower) poll(ctx context.Context, g *api.GitStack, have string, runni
 			}
 		}
 	}
+	if d == nil && err == nil && have != "" && !running {
+		if again := f.retryAfterOutage(g); again != nil {
+			d, err = f.fetch(ctx, g, "", again)
+		}
+	}
 	// A deployment may miss an image that is pushed while it runs, or leave out an image that was rolled back. So a
 	// recheck is finished only when it has found no reason to deploy.
 	if d == nil && !running {

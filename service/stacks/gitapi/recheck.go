@@ -49,6 +49,7 @@ type recheckFacts struct {
 type repeat struct {
 	retries   int
 	newImages string
+	outages   int
 	// retriesImages is set unless an attempt could undo a user's rollback.
 	retriesImages bool
 }
