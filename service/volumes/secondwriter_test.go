@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/docker/api/types/swarm"
@@ -140,5 +141,21 @@ func TestTwinsThatShareAVolumeAreNotRefusedAgain(t *testing.T) {
 		w.removeService("b")
 		w.wantSecondWriter("replicas after the twin has gone", w.tryChange("a", nil, replicas(2)))
 		w.wantSecondWriter("another twin", w.tryCreate("c", mounts("data"), runsCommand("next")))
+	})
+}
+
+// TestTwinsOfANewStack creates services one after the other, as "docker stack deploy" does.
+func TestTwinsOfANewStack(t *testing.T) {
+	inStack := func(name string) func(*swarm.ServiceSpec) { return addLabel(api.StackLabel, name) }
+	simulate(t, 1, func(w *world) {
+		for _, name := range []string{"data", "old"} {
+			w.must(w.tryCreate("shop_"+name, mounts(name), inStack("shop")))
+			w.runs("shop_"+name, "n1")
+		}
+		w.wantSecondWriter("a twin in another stack", w.tryCreate("blog_twin", mounts("data"), inStack("blog")))
+		w.must(w.tryCreate("shop_twin", mounts("data"), inStack("shop")))
+
+		time.Sleep(2 * time.Minute)
+		w.wantSecondWriter("a twin in a later deployment", w.tryCreate("shop_late", mounts("old"), inStack("shop")))
 	})
 }

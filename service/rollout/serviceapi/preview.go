@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"golang.org/x/sync/errgroup"
@@ -59,7 +60,7 @@ func Preview(ctx context.Context, c *control.Control, wishes []api.PreviewReques
 		out[i].Volumes = volumeapi.Describe(homed, cmp.Or(made.next, made.old), made.next == nil)
 		warnings := append(notes[i], api.NewNotes(api.ReasonBeforeCommand, beforeWarnings(made.old, made.next)...)...)
 		if made.next != nil {
-			questions := changes[i].volumeQuestions(r.before, r.after, made.next)
+			questions := changes[i].volumeQuestions(r.before, r.after, made.next, time.Time{})
 			out[i].Questions = append(out[i].Questions, questions...)
 			warnings = withoutQuestions(warnings, questions)
 			out[i].UnwrittenFiles = orchestrator.UnwrittenFiles(r.before, &made.next.Spec)

@@ -220,7 +220,7 @@ func apply(c *control.Control, tx *store.Tx, ch *change) (outcome, error) {
 	if err := c.CheckSidecarAuthors(v, old, s); err != nil {
 		return outcome{}, err
 	}
-	if err := ch.refuseVolumeQuestions(tx, s); err != nil {
+	if err := ch.refuseVolumeQuestions(tx, s, c.Now()); err != nil {
 		return outcome{}, err
 	}
 	return made, nil

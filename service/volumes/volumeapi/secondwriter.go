@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -43,11 +44,12 @@ func checkReplaced(v *store.View, s, old *api.Service) error {
 }
 
 // NewSecondWriters returns a question for each piece of data that one task has written alone, and on which a change of a
-// service starts a second writer. The views are the states before and after the change.
-func NewSecondWriters(before, after *store.View, s *api.Service) (questions []api.Question) {
+// service starts a second writer. The views are the states before and after the change. If began is not zero, the change may
+// belong to a deployment of Docker's client that has begun then.
+func NewSecondWriters(before, after *store.View, s *api.Service, began time.Time) (questions []api.Question) {
 	var asked []string
 	for _, w := range secondWriters(after, s) {
-		if !slices.Contains(asked, w.data) && w.isNew(before) {
+		if !slices.Contains(asked, w.data) && w.isNew(before) && !w.areCreatedTogether(before, began) {
 			questions = append(questions, w.question)
 			asked = append(asked, w.data)
 		}
@@ -91,6 +93,18 @@ func (w secondWriter) isNew(before *store.View) bool {
 	wasShared := slices.ContainsFunc(last, func(l api.LastWriter) bool { return !l.Alone })
 	wereTwins := w.twin != nil && len(last) == 2 && last[0].HadTwin && last[1].HadTwin
 	return len(last) > 0 && !wasShared && !wereTwins && !w.bothWrite(before)
+}
+
+// areCreatedTogether reports whether a new service joins a twin in its stack, and neither the twin nor the data is older than
+// the deployment. Whether the twin's task has started by then is a matter of timing.
+func (w secondWriter) areCreatedTogether(before *store.View, began time.Time) bool {
+	stack := w.service.Spec.Labels[api.StackLabel]
+	if began.IsZero() || w.twin == nil || stack == "" || w.twin.Spec.Labels[api.StackLabel] != stack {
+		return false
+	}
+	_, exists := before.Services.Get(w.service.ID)
+	vol, isStored := before.Volumes.One(store.ByName, w.data)
+	return !exists && w.twin.CreatedAt.After(began) && (!isStored || vol.CreatedAt.After(began))
 }
 
 // startsAgain reports whether a service without a recorded history may have shared the data before it was stopped. A network
