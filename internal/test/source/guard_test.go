@@ -54,6 +54,8 @@ var unguardedWriters = map[string]string{
 	"service/networks/networkapi.ReleaseFormerIPv6": leaderJob,
 	"service/networks/networkapi.forget":            "it removes the container attachment that the same request has made",
 
+	"service/networks/routeapi.endKeptMaintenance": mayDeploy,
+
 	"service/networks/routeapi.recordErrors": leaderJob,
 	"service/networks/routeapi.DNSProblems":  readsOnly,
 	"service/networks/routeapi.Hosts":        readsOnly,
@@ -115,6 +117,8 @@ var unguardedWriters = map[string]string{
 	"service/stacks/releaseapi.update":             mayDeploy,
 	"service/stacks/releaseapi.SetOrigin":          mayDeploy,
 	"service/stacks/releaseapi.write":              mayDeploy,
+
+	"service/stacks/removeapi.step": mayRemove,
 
 	"service/stacks/variableapi.RecordSources": mayDeploy,
 }
