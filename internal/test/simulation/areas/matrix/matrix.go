@@ -1,5 +1,5 @@
 // Package matrix is the area of the simulation that plays every operation on an app with every setting of that app. The
-// tables are in operations.go, settings.go, refusals.go and questions.go. The checker "matrix" asks what the app's owner
+// tables are in operations.go, settings.go, refusals.go and questions*.go. The checker "matrix" asks what the app's owner
 // would ask: did the command end, was its exit code true, and does one release of the app serve all of its data?
 package matrix
 

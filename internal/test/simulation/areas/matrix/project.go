@@ -54,6 +54,11 @@ type project struct {
 	usesToken bool
 	// findsFiles leaves it to "shoal up" to find the Compose files in the folder.
 	findsFiles bool
+	// folder is the name of the developer's folder, and flags are added to each command that deploys.
+	folder string
+	flags  []string
+	// hasSwarmRules is true if the file is deployed as a stack file, also from git.
+	hasSwarmRules bool
 	// privileges are what a token needs to deploy the project.
 	privileges []string
 	// hostDirs must exist on each host, and setupCommands must run, before the first deployment.
@@ -71,7 +76,7 @@ type release struct {
 }
 
 func newProject(names []string) (*project, error) {
-	p := &project{compose: object{}, files: map[string]string{}, writers: []string{"app"}, replicas: 1}
+	p := &project{compose: object{}, files: map[string]string{}, writers: []string{"app"}, replicas: 1, folder: production.name}
 	for _, name := range names {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == name })
 		if i < 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/simulation/engine"
+	"github.com/shoal-cluster/shoal/internal/test/simulation/outside"
 	"github.com/shoal-cluster/shoal/internal/test/simulation/world"
 )
 
@@ -21,20 +22,25 @@ var questionSettings = []string{"volume", "git"}
 // question is a change that shoal refuses if no user can confirm it.
 type question struct {
 	name string
-	// isLocal is set if the cause is in files that a commit does not have.
-	isLocal bool
+	// isLocal is set if no commit can have the cause, and needsGit if only a deployment from git can.
+	isLocal, needsGit bool
 	// prepare, if set, changes the project before its first deployment.
 	prepare func(*project)
 	// cause makes the change. The error of its deployment must have each of the messages.
 	cause    func(*trial)
 	messages []string
+	// command, if set, returns the command that is refused, in place of the deployment of a new release.
+	command func(*trial) []string
 	// fix follows the error's advice. The next deployment must succeed without a flag.
 	fix func(*trial)
 }
 
 const overrideFile = "compose.override.yaml"
 
-var questions = []question{
+var questions = slices.Concat(dataQuestions, protectionQuestions, sourceQuestions)
+
+// dataQuestions are about the data, the values and the names that a service has had.
+var dataQuestions = []question{
 	{
 		name: "renamed-volume",
 		cause: func(t *trial) {
@@ -171,12 +177,31 @@ var questions = []question{
 		messages: []string{"without what git ignores (dist)", "x-shoal-paths: {./site: files}"},
 		fix:      func(t *trial) { t.project.compose.at("x-shoal-paths")["./site"] = "files" },
 	},
+	{
+		name:    "volume-of-former-stack",
+		prepare: func(p *project) { p.hasSwarmRules = true },
+		cause: func(t *trial) {
+			t.Registry.Push("cache:1", outside.ImageSpec{Volumes: []string{"/cache"}, Ports: []int{80}})
+			t.project.compose.at("services")["cache"] = object{"image": t.Registry.Host() + "/cache:1", "restart": "always"}
+			t.deploy(t.deployed)
+			t.project.hasSwarmRules = false
+			t.project.compose["name"] = production.name
+			t.project.compose.at("services", "cache", "environment")["SIZE"] = "2" // Only new tasks get the volume.
+		},
+		messages: []string{"the image's VOLUME /cache", "list that path in the service label shoal.no-home"},
+		fix: func(t *trial) {
+			t.project.compose.at("services", "cache", "deploy", "labels")["shoal.no-home"] = "/cache"
+		},
+	},
 }
 
 // isPlayedWith reports whether the operation of a question has a cell for one of the questionSettings.
 func isPlayedWith(o operation, setting string) bool {
-	isLocal := func(q question) bool { return q.isLocal && questionPrefix+q.name == o.name }
-	return setting != "git" || !slices.ContainsFunc(questions, isLocal)
+	q := questions[slices.IndexFunc(questions, func(q question) bool { return questionPrefix+q.name == o.name })]
+	if setting == "git" {
+		return !q.isLocal
+	}
+	return !q.needsGit
 }
 
 // questionOperations returns an operation for each question.
@@ -194,7 +219,11 @@ func (q question) play(t *trial) {
 		return
 	}
 	before := t.revisions()
-	outcome := t.Shoal(t.asDeveloper(t.publish(t.newRelease(), "main")...)...)
+	command := q.command
+	if command == nil {
+		command = func(t *trial) []string { return t.publish(t.newRelease(), "main") }
+	}
+	outcome := t.Shoal(t.asDeveloper(command(t)...)...)
 	t.expectExit("the deployment with an open question", outcome, 1)
 	isMissing := func(message string) bool { return !strings.Contains(outcome.Stdout+outcome.Stderr, message) }
 	if i := slices.IndexFunc(q.messages, isMissing); i >= 0 {

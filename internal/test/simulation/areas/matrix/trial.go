@@ -192,24 +192,31 @@ func (t *trial) deploy(version release) {
 func (t *trial) publish(version release, branch string) []string {
 	files := t.project.render(t.Run, version)
 	for name, content := range files {
-		file := filepath.Join(t.Dir(production.name), name)
+		file := filepath.Join(t.Dir(t.project.folder), name)
 		world.Must(os.MkdirAll(filepath.Dir(file), 0o755))
 		world.Must(os.WriteFile(file, []byte(content), 0o644))
 	}
-	switch t.project.method {
-	case fromGit:
+	if t.project.method == fromGit {
 		t.git.Commit(repository, branch, files)
-		return []string{"stack", "deploy", production.name, "--compose", "--git", t.git.URL(repository), "--ref", branch}
-	case fromStackFile:
-		return []string{"stack", "deploy", production.name, "--compose-file", t.composePath()}
 	}
-	if t.project.findsFiles {
-		return []string{"up", "--project-directory", t.Dir(production.name)}
+	return append(t.deployCommand(branch), t.project.flags...)
+}
+
+func (t *trial) deployCommand(branch string) []string {
+	switch p := t.project; {
+	case p.method == fromGit && p.hasSwarmRules:
+		return []string{"stack", "deploy", production.name, "--git", t.git.URL(repository), "--ref", branch}
+	case p.method == fromGit:
+		return []string{"stack", "deploy", production.name, "--compose", "--git", t.git.URL(repository), "--ref", branch}
+	case p.method == fromStackFile || p.hasSwarmRules:
+		return []string{"stack", "deploy", production.name, "--compose-file", t.composePath()}
+	case p.findsFiles:
+		return []string{"up", "--project-directory", t.Dir(p.folder)}
 	}
 	return []string{"up", "--file", t.composePath()}
 }
 
-func (t *trial) composePath() string { return filepath.Join(t.Dir(production.name), composeFile) }
+func (t *trial) composePath() string { return filepath.Join(t.Dir(t.project.folder), composeFile) }
 
 // volumes returns the data that has a home node, sorted by name.
 func (t *trial) volumes() []*api.Volume {
