@@ -44,15 +44,15 @@ func TestDeletedOptionalEnvFile(t *testing.T) {
 			"own/compose.yaml": project, "ci/compose.yaml": project, "own/a.env": "A=1", "own/" + file: "DEBUG=1",
 		})
 		u.run("own", "up --pull never", 0)
-		u.run("ci", "up --pull never", 0)
+		u.run("ci", "up -p shop --pull never", 0)
 		u.run("ci", "env set TAG=2", 0)
 		u.run("ci", "env rm TAG", 0)
-		u.run("ci", "up --pull never", 0)
+		u.run("ci", "up -p shop --pull never", 0)
 		u.hasEnv("shop_web", "A=1", "DEBUG=1")
 		u.remove("own/a.env", "own/"+file)
-		u.run("own", "up --pull never", 0, "optional env file "+file)
+		u.run("own", "up -p shop --pull never", 0, "optional env file "+file)
 		u.hasEnv("shop_web", "A=1")
-		u.run("ci", "up --pull never", 0, "!optional env file")
+		u.run("ci", "up -p shop --pull never", 0, "!optional env file")
 		u.hasEnv("shop_web", "A=1")
 	}
 }
