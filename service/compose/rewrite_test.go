@@ -166,6 +166,21 @@ networks:
 	wantEqual(t, "unused networks", len(asCompose(t, "services: {a: {image: x, network_mode: none}}").Networks), 0)
 }
 
+func TestComposeNetworkRestrictsPorts(t *testing.T) {
+	c := asCompose(t, `
+services:
+  admin: {image: x, networks: [private], ports: ["81:80"]}
+  mixed: {image: x, networks: [private], ports: ["82:80", "0.0.0.0:83:80"]}
+  web: {image: x, ports: ["80:80"]}
+networks:
+  private: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}
+`)
+	for key, want := range map[string]string{"admin": "127.0.0.1", "mixed": "127.0.0.1:82", "web": ""} {
+		wantEqual(t, key, c.service(key).Spec.Labels[api.HostIPLabel], want)
+	}
+	wantEqual(t, fmt.Sprint("warnings ", c.warnings), len(c.warnings), 0)
+}
+
 func TestComposeSettings(t *testing.T) {
 	for fields, want := range map[string]map[string]string{
 		"pid: host, ipc: host":                                               {api.HostNamespacesLabel: "ipc,pid"},
