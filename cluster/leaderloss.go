@@ -44,7 +44,7 @@ func (s leaderObservations) lost(timeout time.Duration) (why string) {
 }
 
 // suspicious returns how long a leader may send nothing before a follower probes the leader's host.
-// Heartbeats are sent every tenth to fifth of an election timeout, and are delayed by one more round trip.
+// Heartbeats are sent every sixth of an election timeout, and are delayed by one more round trip.
 func (s leaderObservations) suspicious(timeout time.Duration) time.Duration {
 	return timeout/2 + 2*s.roundTrip
 }

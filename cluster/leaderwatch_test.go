@@ -27,6 +27,8 @@ type simGroup struct {
 type simEnd struct {
 	*sim.Transport
 	misled atomic.Bool // If misled is set, the member wrongly believes that the processes of all other members have exited.
+
+	requests requestLog
 }
 
 func (e *simEnd) Streams(nodeID string) (open int, roundTrip time.Duration, ended <-chan struct{}) {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 // Server is a member of the raft group.
@@ -23,6 +25,18 @@ func servers(h *raft.Raft) []Server {
 		out = append(out, Server{NodeID: string(s.ID), Voter: s.Suffrage == raft.Voter})
 	}
 	return out
+}
+
+// observeServers returns a channel that is notified when this node, as the leader, adds or removes a server.
+func observeServers(h *raft.Raft) notify.Chan {
+	changed := notify.NewChan()
+	h.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if _, ok := o.Data.(raft.PeerObservation); ok {
+			changed.Notify()
+		}
+		return false
+	}))
+	return changed
 }
 
 // Raft requires an address for every server. shoal passes the node ID as the address, and the dialer resolves

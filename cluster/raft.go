@@ -70,7 +70,7 @@ type RaftConfig struct {
 	SnapshotSize int64
 
 	// ElectionTimeout is how long followers wait for the leader before they start an election. The default is
-	// 300 ms in a LAN. The leader sends heartbeats every 30 to 60 ms, so at least five heartbeats in a row
+	// 300 ms in a LAN. The leader sends heartbeats every 50 ms, so at least five heartbeats in a row
 	// must be lost to cause an election. See DESIGN.md for measurements.
 	ElectionTimeout time.Duration
 

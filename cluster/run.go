@@ -68,6 +68,7 @@ func (r *Raft) Run(ctx context.Context) error {
 		close(r.ready)
 		beside.Go(func() { r.limitLog(h, &machine.applied, snapshots, stop) })
 		beside.Go(func() { r.followLinks(h, stop) })
+		beside.Go(func() { r.sendHeartbeats(h, stop) })
 		if prober, ok := transport.(Prober); ok {
 			beside.Go(func() { r.watchLeader(h, prober, fenced, stop) })
 		}

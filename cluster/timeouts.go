@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 	"github.com/shoal-cluster/shoal/cluster/link"
 )
@@ -18,9 +18,9 @@ import (
 // Links returns what is known about the network path to another node. It must be fast.
 type Links func(nodeID string) link.Link
 
-// timeouts holds raft's timeouts. In a LAN, all of them equal RaftConfig.ElectionTimeout.
+// timeouts holds raft's timeouts. On a follower in a LAN, all of them equal RaftConfig.ElectionTimeout.
 type timeouts struct {
-	heartbeat time.Duration // heartbeat is how long a follower waits for the leader. The leader sends ten heartbeats in this time.
+	heartbeat time.Duration // heartbeat is how long a follower waits for the leader. A leader derives its heartbeat timers from it.
 	election  time.Duration // election is how long a candidate waits for votes.
 	lease     time.Duration // lease is how long a leader waits for a majority to respond.
 }
@@ -54,6 +54,9 @@ func planTimeouts(base time.Duration, servers []raft.Server, self, leader raft.S
 	t := timeouts{heartbeat: base, election: electionTime(base, slowest), lease: base + slowest.Stall(raftLosses)}
 	switch leader {
 	case self:
+		// Raft's own heartbeat timers expire after a tenth to a fifth of this time, which is after the next trigger
+		// of sendHeartbeats.
+		t.heartbeat = 2 * base
 		if len(servers) == 1 {
 			t.lease = max(t.lease, soleLease)
 		}
@@ -70,32 +73,23 @@ const linksEvery = 250 * time.Millisecond
 
 // followLinks keeps adjusting raft's timeouts to the network links between the managers, until stop is closed.
 func (r *Raft) followLinks(h *raft.Raft, stop <-chan struct{}) {
-	base := r.cfg.ElectionTimeout
-	now := timeouts{base, base, base}
-	serversChanged := notify.NewChan()
+	adapt := r.timeoutAdapter(h)
+	serversChanged := observeServers(h)
+	// Raft calls this filter before it continues, so a leader that steps down starts its timer with a follower's timeout.
 	h.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		if _, ok := o.Data.(raft.PeerObservation); ok {
-			serversChanged.Notify()
+		if _, ok := o.Data.(raft.LeaderObservation); ok {
+			_ = adapt() // The loop below gets the same error, and logs it.
 		}
 		return false
 	}))
 	for {
 		changed := r.leaderSeen.next()
-		_, leader := h.LeaderWithID()
-		members := h.GetConfiguration().Configuration().Servers
-		next := planTimeouts(base, members, raft.ServerID(r.nodeID), leader, r.cfg.Links)
-		if next != now {
-			err := r.reconfigure(h, func(c *raft.Config) {
-				c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = next.heartbeat, next.election, next.lease
-			})
-			if err != nil {
-				r.log.Error("cannot adapt raft's timeouts to slow links", zap.Error(err))
-				return
-			}
-			now = next
+		if err := adapt(); err != nil {
+			r.log.Error("cannot adapt raft's timeouts to slow links", zap.Error(err))
+			return
 		}
 		var again <-chan time.Time
-		if len(members) > 1 || string(leader) != r.nodeID {
+		if _, leader := h.LeaderWithID(); len(servers(h)) > 1 || string(leader) != r.nodeID {
 			again = poll.Next(linksEvery)
 		}
 		select {
@@ -105,6 +99,31 @@ func (r *Raft) followLinks(h *raft.Raft, stop <-chan struct{}) {
 		case <-stop:
 			return
 		}
+	}
+}
+
+// timeoutAdapter returns a function that gives raft the timeouts for its current leader, servers and links.
+// Several goroutines may call the function.
+func (r *Raft) timeoutAdapter(h *raft.Raft) func() error {
+	base := r.cfg.ElectionTimeout
+	var mu sync.Mutex
+	now := timeouts{base, base, base}
+	return func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		_, leader := h.LeaderWithID()
+		members := h.GetConfiguration().Configuration().Servers
+		next := planTimeouts(base, members, raft.ServerID(r.nodeID), leader, r.cfg.Links)
+		if next == now {
+			return nil
+		}
+		err := r.reconfigure(h, func(c *raft.Config) {
+			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = next.heartbeat, next.election, next.lease
+		})
+		if err == nil {
+			now = next
+		}
+		return err
 	}
 }
 

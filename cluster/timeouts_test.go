@@ -22,10 +22,10 @@ func TestPlanTimeouts(t *testing.T) {
 		leader  raft.ServerID
 		want    timeouts
 	}{
-		"LAN, leading":    {lan, "self", timeouts{300 * ms, 300 * ms, 300 * ms}},
+		"LAN, leading":    {lan, "self", timeouts{600 * ms, 300 * ms, 300 * ms}},
 		"LAN, following":  {lan, "near", timeouts{300 * ms, 300 * ms, 300 * ms}},
 		"LAN, no leader":  {lan, "", timeouts{300 * ms, 300 * ms, 300 * ms}},
-		"leading":         {mixed, "self", timeouts{300 * ms, 3300 * ms, 5700 * ms}},
+		"leading":         {mixed, "self", timeouts{600 * ms, 3300 * ms, 5700 * ms}},
 		"the leader near": {mixed, "near", timeouts{300 * ms, 3300 * ms, 5700 * ms}},
 		"the leader far":  {mixed, "far", timeouts{5700 * ms, 3300 * ms, 5700 * ms}},
 		"no leader":       {mixed, "", timeouts{3300 * ms, 3300 * ms, 5700 * ms}},
