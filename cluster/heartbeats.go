@@ -34,6 +34,7 @@ func (r *Raft) sendHeartbeats(h *raft.Raft, stop <-chan struct{}) {
 		}
 		select {
 		case <-due:
+			r.pauses.noteHeartbeatsDue()
 			select {
 			case trigger <- struct{}{}:
 			default: // Raft has not taken the previous trigger yet.

@@ -7,44 +7,62 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/poll"
 )
 
-// requestLog records when a member has sent AppendEntries requests to each follower.
+// requests holds the times of a member's AppendEntries requests, by follower.
+type requests struct {
+	heartbeats, replications map[string][]time.Time
+}
+
+// requestLog records a member's requests.
 type requestLog struct {
-	mu         sync.Mutex
-	heartbeats map[string][]time.Time
+	mu      sync.Mutex
+	current *requests // current is nil unless record is running.
 }
 
 // AppendEntries implements raft.Transport.
 func (e *simEnd) AppendEntries(id raft.ServerID, at raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	e.requests.add(string(id), req)
+	if disturb := e.disturbHeartbeat.Load(); disturb != nil && isHeartbeat(req) {
+		if err := (*disturb)(); err != nil {
+			return err
+		}
+	}
 	return e.Transport.AppendEntries(id, at, req, resp)
 }
 
 func (l *requestLog) add(follower string, req *raft.AppendEntriesRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.heartbeats != nil && req.PrevLogEntry == 0 {
-		l.heartbeats[follower] = append(l.heartbeats[follower], time.Now())
+	if l.current == nil {
+		return
 	}
+	times := l.current.replications
+	if isHeartbeat(req) {
+		times = l.current.heartbeats
+	}
+	times[follower] = append(times[follower], time.Now())
 }
 
-// record returns the requests of the next period, by follower.
-func (l *requestLog) record(period time.Duration) (heartbeats map[string][]time.Time) {
-	heartbeats = map[string][]time.Time{}
+// record returns the requests of the next period.
+func (l *requestLog) record(period time.Duration) requests {
+	sent := requests{map[string][]time.Time{}, map[string][]time.Time{}}
 	l.mu.Lock()
-	l.heartbeats = heartbeats
+	l.current = &sent
 	l.mu.Unlock()
 	time.Sleep(period)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.heartbeats = nil
-	return heartbeats
+	l.current = nil
+	return sent
 }
 
-// rest waits until a group has been idle for a while, and returns between two heartbeats.
+// rest waits until a group has been idle for a while, and returns between two heartbeats. The time limit of the
+// replication pauses is then several seconds away.
 func rest() {
-	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(2*time.Second + 25*time.Millisecond)))
+	time.Sleep(poll.Delay(poll.Relaxed) + time.Second + 25*time.Millisecond)
 }
 
 func TestHeartbeatsAreSentTogether(t *testing.T) {
@@ -57,7 +75,7 @@ func TestHeartbeatsAreSentTogether(t *testing.T) {
 			for i := range 20 {
 				want = append(want, time.Now().Truncate(time.Second).Add(time.Duration(i+1)*50*time.Millisecond))
 			}
-			heartbeats := g.ends[leader].requests.record(time.Second)
+			heartbeats := g.ends[leader].requests.record(time.Second).heartbeats
 			for _, id := range g.followers(leader) {
 				if !slices.EqualFunc(heartbeats[id], want, time.Time.Equal) {
 					t.Errorf("%s has sent heartbeats to %s at %v, want %v", leader, id, heartbeats[id], want)

@@ -29,6 +29,8 @@ type simEnd struct {
 	misled atomic.Bool // If misled is set, the member wrongly believes that the processes of all other members have exited.
 
 	requests requestLog
+	// disturbHeartbeat, if set, is called before each heartbeat. It may delay the heartbeat, or make it fail.
+	disturbHeartbeat atomic.Pointer[func() error]
 }
 
 func (e *simEnd) Streams(nodeID string) (open int, roundTrip time.Duration, ended <-chan struct{}) {

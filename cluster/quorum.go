@@ -58,5 +58,6 @@ func (r *Raft) noteLeader(o raft.LeaderObservation) {
 	} else {
 		r.leaderlessSince.Store(nil)
 	}
+	r.pauses.reset() // Raft waits for its replication when it shuts down.
 	r.leaderSeen.fire()
 }

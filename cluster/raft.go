@@ -129,6 +129,8 @@ type Raft struct {
 
 	entries atomic.Pointer[wal.Store] // entries is the log of the running raft instance.
 
+	pauses replicationPauses
+
 	confirmations confirmations
 	barrierTerm   atomic.Uint64 // barrierTerm is the last raft term in which a barrier succeeded.
 

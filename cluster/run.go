@@ -52,7 +52,8 @@ func (r *Raft) Run(ctx context.Context) error {
 	beside.Go(func() { fenced.run(stop) })
 
 	ending := make(chan struct{})
-	h, machine, err := r.start(raftLog{store, snapshots, r.fail, ending}, confirming{fenced, &r.confirmations}, notify)
+	pausing := pausingTransport{confirming{fenced, &r.confirmations}, &r.pauses, r.cfg.Links}
+	h, machine, err := r.start(raftLog{store, snapshots, r.fail, ending}, pausing, notify)
 	if err != nil {
 		if restore := machine.lastRestoreError(); restore != nil {
 			err = fmt.Errorf("%w: %w", err, restore)
@@ -152,7 +153,7 @@ func (r *Raft) start(log raftLog, transport raft.Transport, notify chan<- bool) 
 	// decrease makes raft check its election timer immediately.
 	conf.HeartbeatTimeout++
 	conf.ElectionTimeout++
-	h, err := raft.NewRaft(conf, machine, log, log.Store, log.snapshots, transport)
+	h, err := raft.NewRaft(conf, machine, resumingLog{log, &r.pauses}, log.Store, log.snapshots, transport)
 	if err != nil {
 		return nil, machine, err
 	}

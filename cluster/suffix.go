@@ -82,8 +82,8 @@ func (l raftLog) before() (raft.Log, error) {
 // log does not reach back to the entry that precedes the request. This is safe because the snapshot's last
 // entry was committed, so all leaders agree on it.
 func behindSnapshot(c *raft.AppendEntriesRequest, log *wal.Store, snapshots *snapshotStore) (*raft.AppendEntriesRequest, error) {
-	if c.PrevLogEntry == 0 && len(c.Entries) == 0 {
-		return c, nil // The request is a heartbeat.
+	if isHeartbeat(c) {
+		return c, nil
 	}
 	first, err := log.FirstIndex()
 	if err != nil || first > 0 && first <= c.PrevLogEntry+1 {

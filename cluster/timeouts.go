@@ -26,7 +26,7 @@ type timeouts struct {
 }
 
 // raftLosses is how many consecutive losses of a packet raft's timeouts allow for. The number can be small
-// because a leader has two connections to each follower, either of which is enough, and leadership is lost
+// because a leader uses a second connection to a follower while a heartbeat is late, and leadership is lost
 // only if a majority of the managers lose contact.
 const raftLosses = 3
 
