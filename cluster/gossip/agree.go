@@ -71,17 +71,18 @@ func (g *Gossip) pingMissed(msg []byte) {
 }
 
 // askEarly asks other nodes, managers first, to probe a node that has not yet answered this node's probe.
-// Only the few nodes that know of a missed memberlist ping send this request. Otherwise packet loss would
-// make all nodes send requests to each other. In a ring, memberlist spreads no suspicion in time, so there
-// the other nodes pass the request on.
-func (g *Gossip) askEarly(p *peer) {
+// Only the few nodes that know of a missed ping send this request, and only if the node's kernel has not answered
+// either. Otherwise packet loss would make all nodes of a large cluster send requests to each other. In a ring or with
+// the heartbeat, memberlist spreads no suspicion in time, so there every node passes the request on.
+func (g *Gossip) askEarly(p *peer, hasKernelAnswered bool) {
 	g.mu.Lock()
+	passesOn := g.ring.next != nil || g.list != nil && g.list.hasHeartbeat
 	var to []netip.AddrPort
-	if p.pinged {
+	if p.pinged && (passesOn || !hasKernelAnswered) {
 		to = g.pickAlivePeers(probeHelpers, func(o *peer) bool { return o != p && o.manager })
 		to = append(to, g.pickAlivePeers(probeHelpers-len(to), func(o *peer) bool { return o != p && !o.manager })...)
 	}
-	if g.ring.next != nil && p.Reachability == Alive && !g.isMeteredPath(p) {
+	if passesOn && p.Reachability == Alive && !g.isMeteredPath(p) {
 		g.endIdleness()
 		if !p.pinged {
 			to = g.pickAlivePeers(probeHelpers, func(o *peer) bool { return o != p })

@@ -58,6 +58,9 @@ func (p *peer) link() link.Link {
 	return link.Link{RoundTrip: p.trips.shortest(), Underlay: p.underlay}
 }
 
+// pingTimeout returns how long the answer to a routine ping may take before the node is probed.
+func (p *peer) pingTimeout() time.Duration { return p.trips.shortest()*5/4 + probeTimeout }
+
 // probeLink returns the path that the timeouts of a probe must allow for. Until the node's daemon has answered a ping,
 // only the TCP probes that its kernel answered show how far away it is.
 func (p *peer) probeLink() link.Link {
@@ -172,7 +175,7 @@ func (g *Gossip) outgoing(msg []byte, to string) (send bool, answer []byte) {
 		return send, nil
 	}
 	if send {
-		time.AfterFunc(p.trips.shortest()*5/4+probeTimeout, func() { g.overdue(ping.SeqNo) })
+		time.AfterFunc(p.pingTimeout(), func() { g.overdue(ping.SeqNo) })
 	}
 	return send, ackOf(ping.SeqNo)
 }

@@ -1,6 +1,6 @@
 // Package gossip determines which other nodes this node can reach. The memberlist library distributes the
-// list of nodes and marks unresponsive nodes as suspects. Each node then directly probes the suspect's daemon
-// and its kernel. See DESIGN.md.
+// list of nodes. A node that does not answer a routine ping is a suspect. Each node then directly probes the
+// suspect's daemon and its kernel. See DESIGN.md.
 package gossip
 
 import (
@@ -139,6 +139,8 @@ type Gossip struct {
 	kept   []Key      // the gossip keys that are saved on disk
 
 	open func(context.Context, Port) (network, error)
+	// protocol is what this node announces; see heartbeatProtocol. Tests lower it.
+	protocol uint8
 
 	keyed chan struct{} // closed when the first gossip keys are set
 
@@ -195,6 +197,7 @@ func New(cfg Config) *Gossip {
 			}
 			return openPort(ctx, hostnet.Or(cfg.Network), port)
 		},
+		protocol:  heartbeatProtocol,
 		keyed:     make(chan struct{}),
 		wake:      notify.NewChan(),
 		peers:     map[string]*peer{},

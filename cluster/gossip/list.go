@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// These constants configure memberlist. Its only job here is to suspect nodes quickly. A false suspicion
+// These constants configure memberlist, so that it suspects nodes quickly. A false suspicion
 // costs one packet from each node and has no other effect, so these values are much more aggressive than
 // would be safe if memberlist alone decided that a node has failed. DESIGN.md has the calculation and the
 // measurements.
@@ -41,15 +41,23 @@ const (
 	streamTimeout = 3 * time.Second
 )
 
+// These intervals apply while the heartbeat finds the suspects; see heartbeat.go.
+const (
+	slowProbeInterval    = 2 * time.Second
+	slowGossipInterval   = time.Second
+	slowPushPullInterval = time.Minute
+)
+
 // memberlistInstance is one memberlist with its transport. A new instance is needed whenever this node's
-// address changes.
+// address or memberlist's timers change.
 type memberlistInstance struct {
 	*memberlist.Memberlist
-	transport *transport
+	transport    *transport
+	hasHeartbeat bool // hasHeartbeat is true if the timers are slow, and the heartbeat runs beside them.
 }
 
-// newMemberlistInstance starts a memberlist with the given address.
-func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance, error) {
+// newMemberlistInstance starts a memberlist with the given address, and the heartbeat if it is wanted.
+func (g *Gossip) newMemberlistInstance(addr netip.AddrPort, hasHeartbeat bool) (*memberlistInstance, error) {
 	t := newTransport(g.net, &g.keys, g.cfg.NodeID, addr, g)
 	events := &events{g: g, transport: t}
 	cfg := memberlist.DefaultLANConfig()
@@ -66,6 +74,13 @@ func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance
 	cfg.GossipInterval = gossipInterval
 	cfg.GossipToTheDeadTime = deadInterval
 	cfg.PushPullInterval = pushPullInterval
+	if hasHeartbeat {
+		cfg.ProbeInterval = slowProbeInterval
+		cfg.AwarenessMaxMultiplier = 1
+		cfg.GossipInterval = slowGossipInterval
+		cfg.PushPullInterval = slowPushPullInterval
+	}
+	cfg.DelegateProtocolMax = g.protocol
 	cfg.TCPTimeout = streamTimeout
 	cfg.DisableTcpPings = true    // The TCP probes in probe.go replace memberlist's TCP pings.
 	cfg.EnableCompression = false // Compression is off so that packets can be validated; see split.
@@ -80,7 +95,10 @@ func (g *Gossip) newMemberlistInstance(addr netip.AddrPort) (*memberlistInstance
 	if err != nil {
 		return nil, fmt.Errorf("start memberlist: %w", err)
 	}
-	return &memberlistInstance{list, t}, nil
+	if hasHeartbeat {
+		g.wg.Go(func() { g.sendHeartbeats(t.ctx) })
+	}
+	return &memberlistInstance{list, t, hasHeartbeat}, nil
 }
 
 // stop shuts down the memberlist without notifying the other nodes. l may be nil.
@@ -108,7 +126,8 @@ type events struct {
 
 func (e *events) over() bool { return e.transport.ctx.Err() != nil }
 
-// NotifyAlive refuses nodes that do not belong to the cluster.
+// NotifyAlive refuses nodes that do not belong to the cluster. It also records the protocol of the other nodes,
+// because memberlist reports no update if a node restarts with another release before it counts as dead.
 func (e *events) NotifyAlive(n *memberlist.Node) error {
 	if n.Name == e.g.cfg.NodeID {
 		return nil
@@ -119,6 +138,7 @@ func (e *events) NotifyAlive(n *memberlist.Node) error {
 	if addr := nodeAddr(n); !usable(addr) {
 		return fmt.Errorf("node %s has an unusable address: %s", n.Name, addr)
 	}
+	e.g.noteProtocol(n.Name, n.DMax)
 	return nil
 }
 

@@ -22,6 +22,8 @@ type peer struct {
 
 	manager, underlay, metered, down bool // These flags come from the managers' state.
 
+	isOldRelease bool // true if the peer has announced that it does not know the heartbeat
+
 	listed   bool       // true if memberlist considers the peer alive
 	tried    bool       // true if the current memberlist instance has listed the peer or has tried to join it
 	missed   bool       // true if the peer answered a probe while memberlist did not consider it alive
@@ -35,7 +37,7 @@ type peer struct {
 	wake     notify.Chan
 	moved    notify.Chan // notified when the peer's address may have changed
 
-	pinged bool            // true if a memberlist ping to the peer, from this or another node, got no answer
+	pinged bool            // true if a routine ping to the peer, from this or another node, got no answer
 	since  time.Time       // the start time of the probe that found the peer unreachable
 	agree  map[string]bool // IDs of the other nodes that also find the peer unreachable
 }
@@ -50,7 +52,7 @@ const (
 	// maintainInterval is how often the list of peers is checked. Gossip.wake triggers an immediate check.
 	maintainInterval = 250 * time.Millisecond
 	// quietBase and quietRounds determine how long a peer may go without answering this node directly before
-	// it is probed, even if other nodes can reach it. By then, several memberlist probes from this node must
+	// it is probed, even if other nodes can reach it. By then, several routine pings from this node must
 	// have failed. memberlist considers a node alive if any node can reach it, but this node's traffic
 	// depends on the direct path.
 	quietBase   = 2 * time.Second
@@ -63,7 +65,7 @@ func (g *Gossip) maintainPeers() error {
 		wanted, interval := g.cfg.Peers(), maintainInterval
 		if g.stopMemberlistIfAlone(wanted) {
 			interval = poll.Relaxed
-		} else if err := g.restartMemberlist(g.cfg.Advertise()); err != nil {
+		} else if err := g.restartMemberlist(g.cfg.Advertise(), g.wantsHeartbeat(wanted)); err != nil {
 			return err
 		}
 		g.reconcilePeers(wanted, time.Now())
@@ -79,7 +81,7 @@ func (g *Gossip) maintainPeers() error {
 }
 
 // stopMemberlistIfAlone reports whether no other node is known, and stops memberlist in that case. Its timers
-// would wake the daemon 30 times per second.
+// and the heartbeat would wake the daemon for nothing.
 func (g *Gossip) stopMemberlistIfAlone(wanted []Peer) bool {
 	isOther := func(p Peer) bool { return p.NodeID != g.cfg.NodeID }
 	var unused *memberlistInstance
@@ -95,14 +97,21 @@ func (g *Gossip) stopMemberlistIfAlone(wanted []Peer) bool {
 	return alone
 }
 
-// restartMemberlist starts memberlist with this node's address, and restarts it when the address changes.
-func (g *Gossip) restartMemberlist(addr netip.AddrPort) error {
-	old := g.current()
-	if !usable(addr) || old != nil && old.transport.addr == addr {
+// restartMemberlist starts memberlist with this node's address, and restarts it when the address or its timers change.
+func (g *Gossip) restartMemberlist(addr netip.AddrPort, hasHeartbeat bool) error {
+	if !usable(addr) {
 		return nil // An interface that briefly has no IP address does not count as an address change.
 	}
+	old := g.current()
 	if old != nil {
-		g.log.Info("this node's address changed", zap.Stringer("from", old.transport.addr), zap.Stringer("to", addr))
+		switch {
+		case old.transport.addr != addr:
+			g.log.Info("this node's address changed", zap.Stringer("from", old.transport.addr), zap.Stringer("to", addr))
+		case old.hasHeartbeat != hasHeartbeat:
+			g.log.Debug("changing memberlist's timers", zap.Bool("slow", hasHeartbeat))
+		default:
+			return nil
+		}
 		old.stop()
 		g.mu.Lock()
 		clear(g.listPings) // The new memberlist instance reuses the same ping sequence numbers.
@@ -111,7 +120,7 @@ func (g *Gossip) restartMemberlist(addr netip.AddrPort) error {
 		}
 		g.mu.Unlock()
 	}
-	list, err := g.newMemberlistInstance(addr)
+	list, err := g.newMemberlistInstance(addr, hasHeartbeat)
 	if err != nil {
 		return fmt.Errorf("start gossip on %s: %w", addr, err)
 	}

@@ -105,8 +105,8 @@ func (g *Gossip) probe(ctx context.Context, p *peer, pace pace) probeResult {
 		}
 	}
 	for silent := 0; silent < pace.rounds; {
-		if silent == askAfter && (!f.host || g.currentRing().next != nil) {
-			g.askEarly(p)
+		if silent == askAfter {
+			g.askEarly(p, f.host)
 		}
 		if silent == rounds-1 {
 			g.noteSilence(p)

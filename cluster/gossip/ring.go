@@ -9,16 +9,16 @@ import (
 
 // In the WireGuard network a probe takes 2.5 s, so ten pings per second gain little, and they often cross
 // links that cost money. While all nodes answer and tasks send nothing, gossip is therefore idle: the nodes form a
-// ring in the order of their IDs, each node pings the next one, and most of memberlist's pings are answered locally.
+// ring in the order of their IDs, each node pings the next one, and most routine pings are left out.
 // See DESIGN.md.
 
 const (
 	// ringInterval is the time between two pings to the next node of the ring.
 	ringInterval = 500 * time.Millisecond
-	// keepPathInterval is the time after which an idle node lets a memberlist ping to any other node through. The
+	// keepPathInterval is the time after which an idle node lets a routine ping to any other node through. The
 	// WireGuard network stops maintaining a path after ten seconds without a packet.
 	keepPathInterval = 8 * time.Second
-	// activeTime is how long all of memberlist's pings are sent after a sign of a failure or another change.
+	// activeTime is how long all routine pings are sent after a sign of a failure or another change.
 	activeTime = 5 * time.Second
 	// maxRingNodes is the size of the largest ring. In a larger one, keeping all paths open would leave little to save.
 	maxRingNodes = 32
@@ -32,7 +32,7 @@ type ringPosition struct {
 	offset time.Duration
 }
 
-// isIdle reports whether the ring currently replaces memberlist's pings. The caller holds g.mu.
+// isIdle reports whether the ring currently replaces the routine pings. The caller holds g.mu.
 func (g *Gossip) isIdle() bool {
 	return g.ring.next != nil && time.Now().After(g.activeUntil)
 }
@@ -60,10 +60,10 @@ func (g *Gossip) endIdleness() {
 	g.activate()
 }
 
-// activate sends all of memberlist's pings for a while. The caller holds g.mu.
+// activate sends all routine pings for a while. The caller holds g.mu.
 func (g *Gossip) activate() { g.activeUntil = time.Now().Add(activeTime) }
 
-// skipsPing reports whether the ring makes a memberlist ping to a node unnecessary. The caller holds g.mu.
+// skipsPing reports whether the ring makes a routine ping to a node unnecessary. The caller holds g.mu.
 func (g *Gossip) skipsPing(p *peer) bool {
 	return g.isIdle() && p.Reachability == Alive && p.trips.n > 0 && time.Since(p.direct) < keepPathInterval
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // inWireGuard runs a test on a cluster in the WireGuard network. Only the first inRing nodes know the ring; the
-// others send all of memberlist's pings.
+// others send all routine pings.
 func inWireGuard(t *testing.T, nodes, inRing int, test func(*testing.T, *world)) {
 	t.Run(fmt.Sprintf("%d of %d in the ring", inRing, nodes), func(t *testing.T) {
 		bubble(t, func(t *testing.T) {

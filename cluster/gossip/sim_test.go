@@ -58,6 +58,7 @@ type simHost struct {
 	sock       *simSocket // The socket of the running daemon.
 
 	ring       bool
+	isOld      bool // The daemon does not know the heartbeat, like those of the last release.
 	hasTraffic atomic.Bool
 
 	g      *Gossip
@@ -134,6 +135,9 @@ func (h *simHost) start() {
 		HasTraffic: h.hasTraffic.Load,
 		Logger:     zap.NewNop(),
 	})
+	if h.isOld {
+		g.protocol = 0
+	}
 	h.w.mu.Lock()
 	s := &simSocket{h: h, addr: h.addr, packets: make(chan simPacket, 4096), streams: make(chan net.Conn, 64), closed: make(chan struct{})}
 	h.sock, h.g = s, g

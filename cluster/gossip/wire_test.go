@@ -45,6 +45,7 @@ func TestWellFormed(t *testing.T) {
 func TestGrammarFitsMemberlist(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 12)
+		w.hosts[0].isOld = true // All nodes then use the fast timers, with which memberlist sends each kind of message within seconds.
 		r := ring(t, "c", w.keys...)
 		seen := map[byte]int{}
 		w.tap = func(b []byte) {
