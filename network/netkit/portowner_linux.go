@@ -68,14 +68,12 @@ func (s socket) receives(a netip.Addr) bool {
 // HeldPorts returns, sorted, the ports that are in use on this host for the given IP versions. These are the
 // ports for which PortOwner or IPv6PortOwner finds an owner.
 func HeldPorts(protocol string, families ...Family) (ports []uint16, err error) {
-	for _, f := range families {
-		held, err := holders(protocol, f)
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range held {
-			ports = append(ports, s.addr.Port())
-		}
+	held, err := holders(protocol, families...)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range held {
+		ports = append(ports, s.addr.Port())
 	}
 	slices.Sort(ports)
 	return slices.Compact(ports), nil
@@ -94,9 +92,9 @@ func OutgoingPorts() (first, last uint16, err error) {
 	return first, last, nil
 }
 
-// holders returns the listening sockets that would lose their connections of the given IP version to a
+// holders returns the listening sockets that would lose their connections of one of the given IP versions to a
 // published port with the same number.
-func holders(protocol string, f Family) ([]socket, error) {
+func holders(protocol string, families ...Family) ([]socket, error) {
 	all, err := listeningSockets(protocol)
 	if err != nil || len(all) == 0 {
 		return nil, err
@@ -106,16 +104,23 @@ func holders(protocol string, f Family) ([]socket, error) {
 		return nil, err
 	}
 	return slices.DeleteFunc(all, func(s socket) bool {
-		at := s.addr.Addr().Unmap()
-		if at.Is4() && at.IsLoopback() && at != Localhost {
-			return true
-		}
-		if at.IsUnspecified() { // A socket that is bound to [::] also receives IPv4 traffic.
-			return f == IPv6 && at.Is4()
-		}
-		// The routing mesh does not intercept traffic to link-local addresses.
-		return FamilyOf(at) != f || at.Is6() && at.IsLinkLocalUnicast() || !locals[at]
+		return !slices.ContainsFunc(families, func(f Family) bool { return s.isIntercepted(f, locals) })
 	}), nil
+}
+
+// isIntercepted reports whether a published port would take a socket's connections of one IP version. locals holds the
+// host's IP addresses.
+func (s socket) isIntercepted(f Family, locals map[netip.Addr]bool) bool {
+	at := s.addr.Addr().Unmap()
+	switch {
+	case at.Is4() && at.IsLoopback() && at != Localhost:
+		return false
+	case at.IsUnspecified(): // A socket that is bound to [::] also receives IPv4 traffic.
+		return f != IPv6 || at.Is6()
+	case at.Is6() && at.IsLinkLocalUnicast(): // The routing mesh does not intercept traffic to link-local addresses.
+		return false
+	}
+	return FamilyOf(at) == f && locals[at]
 }
 
 func localAddrs() (map[netip.Addr]bool, error) {
