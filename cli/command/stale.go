@@ -25,15 +25,18 @@ func (c *CLI) AllowStale() (err error) {
 func (c *CLI) newDockerClient(opts []dockerclient.Opt) (*dockerclient.Client, error) {
 	// Docker's client must see the bare transport while it is set up, so the transport is wrapped afterwards.
 	var shared *http.Client
+	var bare http.RoundTripper
 	share := func(conn *dockerclient.Client) error {
 		shared = conn.HTTPClient()
+		bare = shared.Transport
 		return dockerclient.WithHTTPClient(shared)(conn)
 	}
 	conn, err := dockerclient.NewClientWithOpts(append(opts, share)...)
 	if err != nil {
 		return nil, err
 	}
-	shared.Transport = &versionCheck{next: shared.Transport, cluster: c.Cluster()}
+	// This drops the client's wrapper for tracing, which is not used, and which would split the body of a stream into small chunks.
+	shared.Transport = &versionCheck{next: bare, cluster: c.Cluster()}
 	if c.bypassesDaemon {
 		shared.Transport = beforeChange{next: shared.Transport, call: func() { c.announceLogin(c.Login()) }}
 	}

@@ -1,13 +1,14 @@
 package service
 
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 
 	"github.com/moby/term"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/spec"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
@@ -94,22 +96,22 @@ type execution struct {
 	options  api.ExecOptions
 	fd       uintptr // the file descriptor of standard input, if that is a terminal
 	terminal bool
-
-	mu sync.Mutex // serializes writes so that frames are not interleaved
-	to *io.PipeWriter
+	// to is the body of the request. It keeps the frames of concurrent writers apart.
+	to *bulk.Writer
 }
 
 func (x *execution) run(ctx context.Context, task string) error {
 	if x.raw() {
 		x.options.Size = x.size()
 	}
-	body, to := io.Pipe()
+	body, to := bulk.Pipe(bulk.BlockSize)
 	x.to = to
 	defer to.Close()
 	// Close the pipe on cancellation, because an HTTP request does not return while its body is still being read.
 	defer context.AfterFunc(ctx, func() { _ = to.Close() })()
-	// This write blocks until the HTTP request reads its body from the pipe.
-	go func() { _ = api.WriteFrameJSON(x, api.FrameOptions, x.options) }()
+	if err := api.WriteFrameJSON(to, api.FrameOptions, x.options); err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
 	response, err := x.Cluster().Exec(ctx, task, body)
 	if err != nil {
 		return err
@@ -122,7 +124,7 @@ func (x *execution) run(ctx context.Context, task string) error {
 	defer restore()
 	if x.options.Stdin {
 		// A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
-		go x.forwardStdin(nil)
+		go x.forwardStdin(x.In, nil)
 	}
 	return x.show(ctx, task, response.Body)
 }
@@ -152,28 +154,22 @@ func makeRaw(fd uintptr, resized func()) (restore func(), err error) {
 // raw reports whether the local terminal must be switched to raw mode for the remote command.
 func (x *execution) raw() bool { return x.options.TTY && x.options.Stdin && x.terminal }
 
-// Write sends one frame.
-func (x *execution) Write(p []byte) (int, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return x.to.Write(p)
-}
-
 // forwardStdin forwards standard input to the remote command until the input ends. Write errors are ignored,
 // because the show method reports how the command exited. If the window channel is not nil, it provides flow
 // control: forwardStdin waits for a free slot in the channel before sending each frame.
-func (x *execution) forwardStdin(window chan<- struct{}) {
-	buf := make([]byte, 32<<10)
+func (x *execution) forwardStdin(in io.Reader, window chan<- struct{}) {
+	buf := make([]byte, bulk.BlockSize)
+	var frame api.FrameBuffer
 	for {
-		n, err := x.In.Read(buf)
+		n, err := in.Read(buf)
 		if n > 0 && window != nil {
 			window <- struct{}{}
 		}
-		if n > 0 && api.WriteFrame(x, api.FrameStdin, buf[:n]) != nil {
+		if n > 0 && frame.WriteFrame(x.to, api.FrameStdin, buf[:n]) != nil {
 			return
 		}
 		if err != nil {
-			_ = api.WriteFrame(x, api.FrameEOF, nil)
+			_ = api.WriteFrame(x.to, api.FrameEOF, nil)
 			return
 		}
 	}
@@ -181,7 +177,7 @@ func (x *execution) forwardStdin(window chan<- struct{}) {
 
 func (x *execution) resize() {
 	if size := x.size(); size != (api.Size{}) {
-		_ = api.WriteFrameJSON(x, api.FrameSize, size)
+		_ = api.WriteFrameJSON(x.to, api.FrameSize, size)
 	}
 }
 
@@ -202,8 +198,10 @@ var missingProgram = lazyregexp.New(`^OCI runtime exec failed: .*exec: ".*(execu
 // show prints the command's output and returns its exit code as an error.
 func (x *execution) show(ctx context.Context, task string, from io.Reader) error {
 	isMissing := false
+	var buffer api.FrameBuffer
+	from = bufio.NewReaderSize(from, bulk.BlockSize)
 	for {
-		kind, payload, err := api.ReadFrame(from)
+		kind, payload, err := buffer.ReadFrame(from)
 		switch {
 		case ctx.Err() != nil:
 			return command.ExitError{Code: exitInterrupted}

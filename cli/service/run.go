@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/spec"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
@@ -114,15 +115,15 @@ func (r *containerRun) run(ctx context.Context, service string, options api.RunO
 			cancel()
 		}
 	})()
-	body, to := io.Pipe()
+	body, to := bulk.Pipe(bulk.BlockSize)
 	r.to = to
 	defer to.Close()
 	// Close the pipe on cancellation, because an HTTP request does not return while its body is still being read.
 	context.AfterFunc(request, func() { _ = to.Close() })
-	go func() {
-		_ = api.WriteFrameJSON(r, api.FrameOptions, options) // This write blocks until the HTTP request reads its body from the pipe.
-		r.forwardSignals(request, signals, cancel)
-	}()
+	if err := api.WriteFrameJSON(to, api.FrameOptions, options); err != nil && request.Err() == nil {
+		return err
+	}
+	go r.forwardSignals(request, signals, cancel)
 	response, err := r.Cluster().RunCommand(request, service, body)
 	switch {
 	case request.Err() != nil:
@@ -147,17 +148,26 @@ func (r *containerRun) forwardSignals(ctx context.Context, signals <-chan os.Sig
 				return
 			}
 			// The write error is ignored, because the show method reports a lost connection.
-			_ = api.WriteFrame(r, api.FrameSignal, []byte(passedSignals()[s]))
+			_ = api.WriteFrame(r.to, api.FrameSignal, []byte(passedSignals()[s]))
 		}
 	}
+}
+
+// readAhead keeps reading the input while the window is full. The window counts frames, and a pipe alone gives only small
+// ones, which would limit the speed on a link with long round trips.
+func readAhead(in io.Reader) io.Reader {
+	ahead, queue := bulk.Pipe(api.StdinWindow * bulk.BlockSize)
+	go func() { _ = queue.CloseWithError(bulk.Copy(queue, in)) }()
+	return ahead
 }
 
 // show prints the remote command's output and attaches the local terminal once the command has started. It
 // returns the command's exit code as an error.
 func (r *containerRun) show(ctx context.Context, from io.Reader) error {
 	untaken := make(chan struct{}, api.StdinWindow)
+	var buffer api.FrameBuffer
 	for {
-		kind, payload, err := api.ReadFrame(from)
+		kind, payload, err := buffer.ReadFrame(from)
 		switch {
 		case ctx.Err() != nil:
 			return command.ExitError{Code: exitInterrupted}
@@ -172,7 +182,7 @@ func (r *containerRun) show(ctx context.Context, from io.Reader) error {
 			}
 			defer restore()
 			if r.started.Store(true); r.options.Stdin {
-				go r.forwardStdin(untaken) // A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
+				go r.forwardStdin(readAhead(r.In), untaken) // A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
 			}
 		case api.FrameTaken:
 			select {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // ExecOptions describe a command to run in a task's container.
@@ -55,16 +56,32 @@ const (
 // MaxFrame is the maximum size of a frame's payload. The largest payload is a command with its environment variables.
 const MaxFrame = 1 << 20
 
+// frameHeader is the size of a frame's kind and length.
+const frameHeader = 5
+
+// FrameBuffer holds one frame at a time, so that a long stream allocates no memory for each frame. The zero value is ready
+// for use.
+type FrameBuffer struct{ frame []byte }
+
+// Bytes returns the last frame as it is sent.
+func (b *FrameBuffer) Bytes() []byte { return b.frame }
+
 // WriteFrame writes a frame in a single call, so that the frames of concurrent writers
 // do not mix.
 func WriteFrame(w io.Writer, kind FrameKind, payload []byte) error {
+	return new(FrameBuffer).WriteFrame(w, kind, payload)
+}
+
+// WriteFrame is like the function WriteFrame.
+func (b *FrameBuffer) WriteFrame(w io.Writer, kind FrameKind, payload []byte) error {
 	if len(payload) > MaxFrame {
 		return fmt.Errorf("a frame of %d bytes is too large: at most %d", len(payload), MaxFrame)
 	}
-	frame := make([]byte, 0, 5+len(payload))
-	frame = append(frame, byte(kind))
-	frame = binary.BigEndian.AppendUint32(frame, uint32(len(payload)))
-	_, err := w.Write(append(frame, payload...))
+	b.frame = slices.Grow(b.frame[:0], frameHeader+len(payload))
+	b.frame = append(b.frame, byte(kind))
+	b.frame = binary.BigEndian.AppendUint32(b.frame, uint32(len(payload)))
+	b.frame = append(b.frame, payload...)
+	_, err := w.Write(b.frame)
 	return err
 }
 
@@ -78,21 +95,25 @@ func WriteFrameJSON(w io.Writer, kind FrameKind, v any) error {
 }
 
 // ReadFrame reads one frame. It returns io.EOF if the stream ends between two frames.
-func ReadFrame(r io.Reader) (FrameKind, []byte, error) {
-	var head [5]byte
-	if _, err := io.ReadFull(r, head[:]); err != nil {
+func ReadFrame(r io.Reader) (FrameKind, []byte, error) { return new(FrameBuffer).ReadFrame(r) }
+
+// ReadFrame is like the function ReadFrame. The payload is valid until the buffer is used again.
+func (b *FrameBuffer) ReadFrame(r io.Reader) (FrameKind, []byte, error) {
+	b.frame = slices.Grow(b.frame[:0], frameHeader)[:frameHeader]
+	if _, err := io.ReadFull(r, b.frame); err != nil {
 		return 0, nil, err
 	}
-	size := binary.BigEndian.Uint32(head[1:])
+	size := binary.BigEndian.Uint32(b.frame[1:])
 	if size > MaxFrame {
 		return 0, nil, fmt.Errorf("a frame of %d bytes is too large: at most %d", size, MaxFrame)
 	}
-	payload := make([]byte, size)
+	b.frame = slices.Grow(b.frame, int(size))[:frameHeader+size]
+	payload := b.frame[frameHeader:]
 	if _, err := io.ReadFull(r, payload); err != nil {
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
 		return 0, nil, err
 	}
-	return FrameKind(head[0]), payload, nil
+	return FrameKind(b.frame[0]), payload, nil
 }

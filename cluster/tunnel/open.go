@@ -1,7 +1,6 @@
 package tunnel
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"io"
@@ -9,6 +8,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 )
 
 // Endpoint is the API endpoint of a tool.
@@ -17,16 +17,14 @@ type Endpoint = endpoint.Endpoint[endpoint.ToolParams, endpoint.Stream, endpoint
 // Open starts a tool on the service, task or volume that ref names. The stream ends when it is closed or ctx is canceled.
 func Open(ctx context.Context, c *client.Client, e Endpoint, ref string, options any) (*Stream, api.ToolTarget, error) {
 	var target api.ToolTarget
-	var first bytes.Buffer
-	if err := api.WriteFrameJSON(&first, api.FrameOptions, options); err != nil {
+	body, out := bulk.Pipe(ChunkSize)
+	if err := api.WriteFrameJSON(out, api.FrameOptions, options); err != nil {
 		return nil, target, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	rest, out := io.Pipe()
 	// Ending the request body with an error keeps net/http from reusing a connection that the daemon is about to close.
-	abort := func() { _ = rest.Close() }
-	context.AfterFunc(ctx, abort)
-	response, err := client.Open(ctx, c, e, ref, endpoint.ToolParams{}, readCloser{io.MultiReader(&first, rest), abort})
+	context.AfterFunc(ctx, func() { _ = body.Close() })
+	response, err := client.Open(ctx, c, e, ref, endpoint.ToolParams{}, body)
 	if err != nil {
 		cancel()
 		return nil, target, err

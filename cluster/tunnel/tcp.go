@@ -3,11 +3,13 @@ package tunnel
 import (
 	"io"
 	"net"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 )
 
 // Send copies all data of a reader to the peer, and then calls CloseWrite.
 func (s *Stream) Send(from io.Reader) error {
-	if _, err := io.Copy(s, from); err != nil {
+	if err := bulk.Copy(s, from); err != nil {
 		return err
 	}
 	return s.CloseWrite()
@@ -15,8 +17,7 @@ func (s *Stream) Send(from io.Reader) error {
 
 // Deliver copies the peer's data to a TCP connection, and then closes the connection for writing.
 func (s *Stream) Deliver(to net.Conn) error {
-	// Hide the method ReadFrom, which would report the errors of the stream as errors of the TCP connection.
-	if _, err := io.Copy(struct{ io.Writer }{to}, s); err != nil {
+	if err := bulk.Copy(to, s); err != nil {
 		return err
 	}
 	if half, ok := to.(interface{ CloseWrite() error }); ok {

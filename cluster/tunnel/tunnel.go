@@ -3,21 +3,25 @@
 package tunnel
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 )
 
 const (
 	// Window is the number of data frames that one end may send before the other end acknowledges the first one.
 	Window = 32
-	// ChunkSize is the maximum payload of a data frame.
-	ChunkSize = 32 << 10
+	// ChunkSize is the maximum payload of a data frame. Each acknowledgment tells the peer this size.
+	ChunkSize = bulk.BlockSize
+	// firstChunkSize is the payload that every peer accepts. It applies until an acknowledgment names a larger size.
+	firstChunkSize = 32 << 10
 )
 
 // ErrLost means that the stream ended without a result.
@@ -32,13 +36,19 @@ type Stream struct {
 
 	in       io.ReadCloser
 	dataKind api.FrameKind
-	writing  sync.Mutex
+	writing  sync.Mutex // writing guards out and sent.
 	out      io.Writer
+	sent     api.FrameBuffer
 	unacked  chan struct{}
+	// peerChunkSize is the size from the peer's last acknowledgment, or 0.
+	peerChunkSize atomic.Uint32
 
 	received chan frame
-	unread   []byte
-	sawEOF   bool
+	// current is the frame that Read is at. Its payload is the part that is still unread.
+	current frame
+	sawEOF  bool
+	// spare has the buffers of consumed frames. The garbage collector frees them if the stream becomes idle.
+	spare sync.Pool
 
 	done   chan struct{}
 	result api.ExecResult // result and err are valid when done is closed.
@@ -48,6 +58,7 @@ type Stream struct {
 type frame struct {
 	kind    api.FrameKind
 	payload []byte
+	buffer  *api.FrameBuffer
 }
 
 // Client starts the client's end of a tunnel. The caller must close it.
@@ -67,6 +78,7 @@ func start(in io.ReadCloser, out io.Writer, dataKind api.FrameKind) *Stream {
 		received: make(chan frame, Window+1), // FrameEOF may follow a full window.
 		done:     make(chan struct{}),
 	}
+	s.spare.New = func() any { return new(api.FrameBuffer) }
 	go func() {
 		s.err = s.receive()
 		close(s.done)
@@ -77,8 +89,9 @@ func start(in io.ReadCloser, out io.Writer, dataKind api.FrameKind) *Stream {
 
 // receive reads frames until the stream ends. It never waits for the consumer, so it notices a lost peer at once.
 func (s *Stream) receive() error {
+	buffer := new(api.FrameBuffer)
 	for {
-		kind, payload, err := api.ReadFrame(s.in)
+		kind, payload, err := buffer.ReadFrame(s.in)
 		if err != nil {
 			return ErrLost
 		}
@@ -87,8 +100,12 @@ func (s *Stream) receive() error {
 			if len(payload) > ChunkSize || len(s.received) == cap(s.received) {
 				return fmt.Errorf("the peer exceeded the limit of %d unacknowledged frames of %d bytes", Window, ChunkSize)
 			}
-			s.received <- frame{kind, payload}
+			s.received <- frame{kind, payload, buffer}
+			buffer = s.spare.Get().(*api.FrameBuffer)
 		case api.FrameTaken:
+			if len(payload) >= 4 {
+				s.peerChunkSize.Store(binary.BigEndian.Uint32(payload))
+			}
 			dropOne(s.unacked)
 		case api.FrameSize:
 			var size api.Size
@@ -117,7 +134,7 @@ func dropOne[T any](from chan T) {
 
 // Read returns the peer's data. It returns io.EOF only if the peer has sent all its data.
 func (s *Stream) Read(p []byte) (int, error) {
-	for len(s.unread) == 0 {
+	for len(s.current.payload) == 0 {
 		if s.sawEOF {
 			return 0, io.EOF
 		}
@@ -125,13 +142,17 @@ func (s *Stream) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	n := copy(p, s.unread)
-	s.unread = s.unread[n:]
+	n := copy(p, s.current.payload)
+	s.current.payload = s.current.payload[n:]
 	return n, nil
 }
 
 // consume takes the next frame from the queue, and acknowledges it.
 func (s *Stream) consume() (api.FrameKind, error) {
+	if s.current.buffer != nil {
+		s.spare.Put(s.current.buffer)
+		s.current = frame{}
+	}
 	f, isOpen := <-s.received
 	switch {
 	case !isOpen && s.err != nil:
@@ -144,9 +165,9 @@ func (s *Stream) consume() (api.FrameKind, error) {
 			return 0, err
 		}
 	default:
-		s.unread = f.payload
+		s.current = f
 	}
-	_ = s.send(api.FrameTaken, nil) // receive reports a lost connection.
+	_ = s.send(api.FrameTaken, binary.BigEndian.AppendUint32(nil, ChunkSize)) // receive reports a lost connection.
 	return f.kind, nil
 }
 
@@ -177,14 +198,20 @@ type dataWriter struct {
 }
 
 func (w dataWriter) Write(p []byte) (written int, err error) {
-	for chunk := range slices.Chunk(p, ChunkSize) {
+	for written < len(p) {
 		w.stream.reserve()
-		if err := w.stream.send(w.kind, chunk); err != nil {
+		size := min(len(p)-written, w.stream.chunkSize())
+		if err := w.stream.send(w.kind, p[written:written+size]); err != nil {
 			return written, err
 		}
-		written += len(chunk)
+		written += size
 	}
 	return written, nil
+}
+
+// chunkSize returns the largest payload that both ends accept.
+func (s *Stream) chunkSize() int {
+	return int(min(max(s.peerChunkSize.Load(), firstChunkSize), ChunkSize))
 }
 
 // reserve waits for room in the window, or for the end of the stream.
@@ -203,7 +230,7 @@ func (s *Stream) send(kind api.FrameKind, payload []byte) error {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if api.WriteFrame(s.out, kind, payload) != nil {
+	if s.sent.WriteFrame(s.out, kind, payload) != nil {
 		return ErrLost
 	}
 	return nil

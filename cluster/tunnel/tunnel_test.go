@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -24,7 +25,7 @@ func TestEcho(t *testing.T) {
 	client, node := connected(t)
 	var stderr bytes.Buffer
 	client.Stderr = &stderr
-	sent := bytes.Repeat([]byte("0123456"), Window*ChunkSize)
+	sent := bytes.Repeat([]byte("0123456"), Window*ChunkSize/2)
 	go func() { _ = client.Send(bytes.NewReader(sent)) }()
 	go func() {
 		_, _ = io.WriteString(node.ErrorWriter(), "pulling")
@@ -49,7 +50,7 @@ func TestLossIsNoticedWithAFullWindow(t *testing.T) {
 		synctest.Wait()
 		client.Close()
 		<-node.Done()
-		if got, err := io.ReadAll(node); len(got) != Window*ChunkSize || !errors.Is(err, ErrLost) {
+		if got, err := io.ReadAll(node); len(got) != Window*firstChunkSize || !errors.Is(err, ErrLost) {
 			t.Errorf("got %d bytes and %v, want one window and ErrLost", len(got), err)
 		}
 	})
@@ -64,5 +65,64 @@ func TestPeerMustRespectTheWindow(t *testing.T) {
 	<-node.Done()
 	if _, err := node.Wait(); err == nil || !strings.Contains(err.Error(), "exceeded") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestSenderFollowsTheAcknowledgments checks how much data is on its way to a peer that has stopped to acknowledge.
+func TestSenderFollowsTheAcknowledgments(t *testing.T) {
+	for name, c := range map[string]struct {
+		acknowledgment []byte
+		wantSize       int
+	}{
+		"a peer that names no size": {nil, 32 << 10},
+		"a peer of this version":    {binary.BigEndian.AppendUint32(nil, ChunkSize), ChunkSize},
+		"a peer that accepts more":  {binary.BigEndian.AppendUint32(nil, 1<<31), ChunkSize},
+		"a peer that names zero":    {binary.BigEndian.AppendUint32(nil, 0), 32 << 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				own, peer := net.Pipe()
+				client := Client(own, own)
+				defer client.Close()
+				go func() { _, _ = client.Write(make([]byte, 3*Window*ChunkSize)) }()
+				sizes := make(chan int, 3*Window)
+				go func() {
+					for {
+						_, payload, err := api.ReadFrame(peer)
+						if err != nil {
+							return
+						}
+						sizes <- len(payload)
+					}
+				}()
+				for _, wantSize := range []int{32 << 10, c.wantSize} {
+					synctest.Wait()
+					if len(sizes) != Window {
+						t.Fatalf("%d frames are unacknowledged, want %d", len(sizes), Window)
+					}
+					for range Window {
+						if size := <-sizes; size != wantSize {
+							t.Fatalf("a frame has %d bytes, want %d", size, wantSize)
+						}
+						_ = api.WriteFrame(peer, api.FrameTaken, c.acknowledgment)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestReceiverNamesItsChunkSize(t *testing.T) {
+	var frames, answer bytes.Buffer
+	_ = api.WriteFrame(&frames, api.FrameStdin, make([]byte, ChunkSize))
+	rest, open := io.Pipe()
+	defer open.Close()
+	node := Node(io.NopCloser(io.MultiReader(&frames, rest)), &answer)
+	if _, err := io.ReadFull(node, make([]byte, ChunkSize)); err != nil {
+		t.Fatal(err)
+	}
+	kind, payload, err := api.ReadFrame(&answer)
+	if err != nil || kind != api.FrameTaken || !bytes.Equal(payload, binary.BigEndian.AppendUint32(nil, ChunkSize)) {
+		t.Errorf("got frame %q with %v: %v", kind, payload, err)
 	}
 }

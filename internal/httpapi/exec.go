@@ -15,6 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/control/feature"
 	"github.com/shoal-cluster/shoal/service/rollout/serviceapi"
@@ -89,10 +90,22 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 	said := make(chan struct{})
 	go func() {
 		defer close(said)
-		_, _ = io.Copy(node, r.Body) // if one side disconnects, the other side notices
+		_ = bulk.Copy(node, r.Body) // if one side disconnects, the other side notices
 		_, _ = io.Copy(io.Discard, r.Body)
 	}()
-	ended, err := copyFrames(flushing{w, rc}, node)
+	sendQueued(flushing{w, rc}, bulk.BlockSize, cancel, func(queue io.Writer) { copyExecOutput(queue, node, r) })
+	_ = node.Close()
+	// Keep reading the request for a while. If the connection were closed now, a client that is still sending
+	// input could lose the result. The client disconnects after it has read the result.
+	_ = rc.SetReadDeadline(time.Now().Add(resultTime))
+	<-said
+	return nil
+}
+
+// copyExecOutput copies the frames of a command from its node. If the stream breaks, it adds an error result, so that the
+// client does not treat a command with an unknown outcome as successful.
+func copyExecOutput(client io.Writer, node io.Reader, r *request) {
+	ended, err := copyFrames(client, node)
 	if !ended {
 		if lost := r.lost(); lost != nil {
 			err = lost
@@ -101,15 +114,8 @@ func (s *server) taskExec(w http.ResponseWriter, r *request) error {
 		}
 	}
 	if err != nil {
-		// Send an error result, so that the client does not treat a command with an unknown outcome as successful.
-		_ = api.WriteFrameJSON(flushing{w, rc}, api.FrameResult, api.ExecResult{Error: feature.PlainMessage(err.Error())})
+		_ = api.WriteFrameJSON(client, api.FrameResult, api.ExecResult{Error: feature.PlainMessage(err.Error())})
 	}
-	_ = node.Close()
-	// Keep reading the request for a while. If the connection were closed now, a client that is still sending
-	// input could lose the result. The client disconnects after it has read the result.
-	_ = rc.SetReadDeadline(time.Now().Add(resultTime))
-	<-said
-	return nil
 }
 
 // whileExecuting returns the access check that applies for as long as an exec command runs in a task.
@@ -126,13 +132,14 @@ func whileExecuting(c *control.Control, t *api.Task, privileged bool) control.Ac
 // copyFrames copies only whole frames, so that the caller can append another frame if the stream is
 // interrupted. ended reports whether the frame with the command's result was copied.
 func copyFrames(to io.Writer, from io.Reader) (ended bool, err error) {
+	var buffer api.FrameBuffer
 	for {
-		kind, payload, err := api.ReadFrame(from)
+		kind, _, err := buffer.ReadFrame(from)
 		if errors.Is(err, io.EOF) {
 			return ended, nil
 		}
 		if err == nil {
-			err = api.WriteFrame(to, kind, payload)
+			_, err = to.Write(buffer.Bytes())
 		}
 		if err != nil {
 			return ended, err

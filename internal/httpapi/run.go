@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/control/feature"
@@ -68,7 +69,7 @@ func (s *server) runLike(w http.ResponseWriter, r *request) error {
 	input, said := io.Pipe()
 	var helpers sync.WaitGroup
 	helpers.Go(func() {
-		_, _ = io.Copy(said, r.Body)
+		_ = bulk.Copy(said, r.Body)
 		_, _ = io.Copy(io.Discard, r.Body)
 		// The client keeps the request body open while it is connected, so the end of the body means that the
 		// client is gone.
@@ -150,7 +151,7 @@ func (c *clientRun) follow(ctx context.Context) (api.ExecResult, error) {
 		return api.ExecResult{}, err
 	}
 	copying.Go(func() {
-		_, _ = io.Copy(node, c.input)
+		_ = bulk.Copy(node, c.input)
 		_ = c.input.Close() // The node has stopped reading. Close the input so that a client disconnect is still detected.
 	})
 	nodeName := control.NodeName(c.control.View(), t.NodeID)
@@ -259,13 +260,14 @@ func (c *clientRun) await(ctx context.Context, tick <-chan time.Time, done func(
 
 // copyOutput copies frames from the node to the client until the node signals that the output is complete.
 func (c *clientRun) copyOutput(node io.Reader) error {
+	var buffer api.FrameBuffer
 	for {
-		kind, payload, err := api.ReadFrame(node)
+		kind, _, err := buffer.ReadFrame(node)
 		if err != nil || kind == api.FrameResult {
 			return err
 		}
 		c.sendStartedFrame()
-		if err := api.WriteFrame(c, kind, payload); err != nil {
+		if _, err := c.Write(buffer.Bytes()); err != nil {
 			return err
 		}
 	}

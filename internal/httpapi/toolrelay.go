@@ -5,12 +5,12 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/tunnel"
 )
 
@@ -28,32 +28,35 @@ func relayTool(w http.ResponseWriter, r *request, node io.ReadWriteCloser, targe
 	var copiers sync.WaitGroup
 	copiers.Go(func() {
 		defer cancel()
-		_, _ = io.Copy(node, r.Body) // The node may stop reading before its result has been relayed.
+		_ = bulk.Copy(node, r.Body) // The node may stop reading before its result has been relayed.
 		_, _ = io.Copy(io.Discard, r.Body)
 	})
 	// The queue holds a full window of data and of acknowledgments. If these frames stayed unread because of a suspended
 	// client, HTTP/2 flow control would block the node's other requests to the leader.
-	queue := make(frameQueue, 3*tunnel.Window)
-	copiers.Go(func() {
-		defer close(queue)
+	const queueLimit = (tunnel.Window + 1) * tunnel.ChunkSize
+	sendQueued(client, queueLimit, cancel, func(queue io.Writer) {
 		if hasResult, _ := copyFrames(queue, node); !hasResult {
 			_ = api.WriteFrameJSON(queue, api.FrameResult, api.ExecResult{Error: cmp.Or(r.lost(), tunnel.ErrLost).Error()})
 		}
 	})
-	for frame := range queue {
-		if _, err := client.Write(frame); err != nil {
-			cancel()
-		}
-	}
 	cancel()
 	// Closing the connection at once could make a client that is still sending lose the result.
 	_ = rc.SetReadDeadline(time.Now().Add(resultTime))
 	copiers.Wait()
 }
 
-type frameQueue chan []byte
-
-func (q frameQueue) Write(frame []byte) (int, error) {
-	q <- slices.Clone(frame)
-	return len(frame), nil
+// sendQueued sends to a client what produce writes into a queue of limit bytes. Frames that queue up are sent together. If the
+// client fails, sendQueued calls interrupt, which must make produce return.
+func sendQueued(client io.Writer, limit int, interrupt func(), produce func(queue io.Writer)) {
+	queued, queue := bulk.Pipe(limit)
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		if _, err := queued.WriteTo(client); err != nil {
+			_ = queued.Close()
+			interrupt()
+		}
+	})
+	produce(queue)
+	_ = queue.Close()
+	sending.Wait()
 }

@@ -122,15 +122,18 @@ func (cn *Connection) checkRunning(ctx context.Context) error {
 func (cn *Connection) newClient(version string) (*client.Client, error) {
 	// The transport is wrapped last, because the client takes its TLS settings and its dialer from the original.
 	var used *http.Client
+	var original http.RoundTripper
 	share := func(c *client.Client) error {
 		used = c.HTTPClient()
+		original = used.Transport
 		return client.WithHTTPClient(used)(c)
 	}
 	c, err := client.NewClientWithOpts(client.WithTLSClientConfigFromEnv(), client.WithHost(cn.host), client.WithVersion(version), share)
 	if err != nil {
 		return nil, err
 	}
-	used.Transport = cn.Breaker.Wrap(used.Transport)
+	// This drops the client's wrapper for tracing, which is not used, and which would split the body of a copy into small chunks.
+	used.Transport = cn.Breaker.Wrap(original)
 	return c, nil
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/mount"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/filecopy"
 )
 
@@ -65,7 +66,7 @@ func (t *RunningTask) CopyTo(ctx context.Context, o api.CopyOptions, from io.Rea
 		return errCopyInterrupted
 	}
 	mounts := mountsOf(&t.container)
-	archive, out := io.Pipe()
+	archive, out := bulk.Pipe(bulk.BlockSize)
 	extracted := make(chan error, 1)
 	go func() {
 		extracted <- translateError(t.engine.CopyToContainer(ctx, t.container.ID, dir, archive, container.CopyToContainerOptions{}))

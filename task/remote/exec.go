@@ -60,8 +60,9 @@ func (n *Node) exec(ctx context.Context, a execArgs, in io.ReadCloser, w io.Writ
 
 // forwardExecFrames forwards the client's frames to a command. The command keeps running even if it no longer reads its input.
 func forwardExecFrames(ctx context.Context, in io.Reader, x *docker.Exec) {
+	var buffer api.FrameBuffer
 	for {
-		kind, payload, err := api.ReadFrame(in)
+		kind, payload, err := buffer.ReadFrame(in)
 		if err != nil {
 			_ = x.CloseWrite()
 			return
@@ -104,15 +105,16 @@ func (f *frames) Write(p []byte) (int, error) {
 }
 
 // kind returns a writer that wraps the written data in frames of kind k.
-func (f *frames) kind(k api.FrameKind) io.Writer { return frameWriter{f, k} }
+func (f *frames) kind(k api.FrameKind) io.Writer { return &frameWriter{w: f, kind: k} }
 
 type frameWriter struct {
-	w    io.Writer
-	kind api.FrameKind
+	w      io.Writer
+	kind   api.FrameKind
+	buffer api.FrameBuffer
 }
 
-func (f frameWriter) Write(p []byte) (int, error) {
-	if err := api.WriteFrame(f.w, f.kind, p); err != nil {
+func (f *frameWriter) Write(p []byte) (int, error) {
+	if err := f.buffer.WriteFrame(f.w, f.kind, p); err != nil {
 		return 0, err
 	}
 	return len(p), nil
