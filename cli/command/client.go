@@ -38,6 +38,8 @@ type CLI struct {
 	Err    io.Writer
 	Global flags.Set
 	Client *client.Client // Client is nil until the API method creates it.
+	// creatingClient lets the first requests of a command be sent at the same time.
+	creatingClient sync.Mutex
 	// Decrypted holds the values that the command has decrypted, which must not appear in its output. It is
 	// nil if the command decrypts nothing.
 	Decrypted *redact.Redactor
@@ -145,6 +147,8 @@ func (c *CLI) rootPin(token string) (string, error) {
 
 // API returns the client for the daemon's API. The client connects when it sends its first request.
 func (c *CLI) API() (*client.Client, error) {
+	c.creatingClient.Lock()
+	defer c.creatingClient.Unlock()
 	if c.Client != nil {
 		return c.Client, nil
 	}

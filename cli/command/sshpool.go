@@ -78,35 +78,54 @@ func (h *sshHost) disconnect() {
 // dialSSH returns a connection to the daemon at an ssh:// address. A host that cannot share the connection still
 // gets the request, so that the user learns from the response that its daemon is too old.
 func (c *CLI) dialSSH(ctx context.Context, address string) (net.Conn, error) {
-	h := c.ssh.host(address)
-	if err := h.dialing.Acquire(ctx, 1); err != nil {
-		return nil, err
-	}
-	defer h.dialing.Release(1)
-	if h.session != nil {
-		conn, err := h.session.Dial(ctx)
-		if err == nil || ctx.Err() != nil || errors.As(err, new(multiplex.DialError)) {
+	var ended *multiplex.Session
+	for {
+		session, unshared, err := c.sshSession(ctx, address, ended)
+		if session == nil {
+			return unshared, err
+		}
+		// This takes a round trip, so no lock is held.
+		conn, err := session.Dial(ctx)
+		if err == nil || ctx.Err() != nil || errors.As(err, new(multiplex.DialError)) || ended != nil {
 			return conn, err
 		}
-		h.disconnect() // ssh has exited, for example after Ctrl-C or a reboot of the host.
+		ended = session // ssh has exited, for example after Ctrl-C or a reboot of the host.
 	}
+}
+
+// sshSession returns the session with a host, or a connection if the host cannot share it. It starts ssh if there is no
+// session, or only the one that has ended.
+func (c *CLI) sshSession(ctx context.Context, address string, ended *multiplex.Session) (*multiplex.Session, net.Conn, error) {
+	h := c.ssh.host(address)
+	if err := h.dialing.Acquire(ctx, 1); err != nil {
+		return nil, nil, err
+	}
+	defer h.dialing.Release(1)
+	if h.session != nil && h.session != ended {
+		return h.session, nil, nil
+	}
+	wasDisconnected := ended != nil && h.session == nil
+	h.disconnect()
 	if err := c.ssh.recentFailure(address); err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if wasDisconnected { // The command is ending, and must not leave a new process behind.
+		return nil, nil, net.ErrClosed
 	}
 	conn, err := c.startSSH(address)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	h.session, err = multiplex.Offer(conn)
 	switch {
 	case !stop():
-		return nil, ctx.Err()
+		return nil, nil, ctx.Err()
 	case errors.Is(err, multiplex.ErrUnsupported):
-		return conn, nil
+		return nil, conn, nil
 	case err != nil:
 		c.ssh.recordFailure(address, err)
-		return nil, errors.Join(err, conn.Close())
+		return nil, nil, errors.Join(err, conn.Close())
 	}
-	return h.session.Dial(ctx)
+	return h.session, nil, nil
 }

@@ -21,6 +21,10 @@ func (c *CLI) AllowStale() (err error) {
 	return nil
 }
 
+// keptConnections is the number of idle connections that a command keeps for the requests that it sends together. A new
+// connection costs two round trips.
+const keptConnections = 8
+
 // newDockerClient returns the client through whose transport all requests of a command go.
 func (c *CLI) newDockerClient(opts []dockerclient.Opt) (*dockerclient.Client, error) {
 	// Docker's client must see the bare transport while it is set up, so the transport is wrapped afterwards.
@@ -29,6 +33,9 @@ func (c *CLI) newDockerClient(opts []dockerclient.Opt) (*dockerclient.Client, er
 	share := func(conn *dockerclient.Client) error {
 		shared = conn.HTTPClient()
 		bare = shared.Transport
+		if pool, ok := bare.(*http.Transport); ok {
+			pool.MaxIdleConns, pool.MaxIdleConnsPerHost = keptConnections, keptConnections
+		}
 		return dockerclient.WithHTTPClient(shared)(conn)
 	}
 	conn, err := dockerclient.NewClientWithOpts(append(opts, share)...)

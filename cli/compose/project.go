@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/stack"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/nearest"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
@@ -87,11 +88,18 @@ func openServices(ctx context.Context, cli *command.CLI, in command.Input, names
 
 // refresh reads the services and their tasks again. It replaces the elements of p.services, and does not change them.
 func (p *project) refresh(ctx context.Context) error {
-	services, err := p.cli.Cluster().ServicesWithReasons(ctx, observe.StackFilter(p.Stack))
-	if err != nil {
-		return err
-	}
-	tasks, err := p.cli.Cluster().TasksWithReasons(ctx, observe.StackFilter(p.Stack))
+	var services []api.ServiceWithReason
+	var tasks []api.TaskWithReason
+	err := client.Together(
+		func() (err error) {
+			services, err = p.cli.Cluster().ServicesWithReasons(ctx, observe.StackFilter(p.Stack))
+			return err
+		},
+		func() (err error) {
+			tasks, err = p.cli.Cluster().TasksWithReasons(ctx, observe.StackFilter(p.Stack))
+			return err
+		},
+	)
 	if err != nil {
 		return err
 	}

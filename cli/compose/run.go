@@ -93,15 +93,13 @@ func (r *oneOff) deployedServices() []string {
 	return fullNames(filter(r.project.existing(r.selected), func(s *deployed) bool { return !s.isOnlyForRun() }))
 }
 
-func (r *oneOff) findKnownImages(ctx context.Context) error {
-	down, err := r.deployer.DownServices(ctx, r.project.Stack)
-	for _, last := range down {
+func (r *oneOff) findKnownImages() {
+	for _, last := range r.down {
 		r.knownImages = append(r.knownImages, last.TaskTemplate.ContainerSpec.Image)
 	}
 	for _, s := range r.project.services {
 		r.knownImages = append(r.knownImages, s.Spec.TaskTemplate.ContainerSpec.Image)
 	}
-	return err
 }
 
 // saveDataOrUndo takes the command's image out of the project again if the data cannot be saved. The next try would otherwise
@@ -135,6 +133,9 @@ func (r *oneOff) undoService(ctx context.Context) error {
 
 // saveData makes a restore point if no service has had the command's image before.
 func (r *oneOff) saveData(ctx context.Context) error {
+	if len(r.knownImages) == 0 || r.wanted != nil && slices.Contains(r.knownImages, r.wanted.Image) {
+		return ctx.Err()
+	}
 	if err := r.project.refresh(ctx); err != nil {
 		return err
 	}
@@ -148,7 +149,7 @@ func (r *oneOff) saveData(ctx context.Context) error {
 			container = s.Spec.TaskTemplate.ContainerSpec
 		}
 	}
-	if container == nil || len(r.knownImages) == 0 || slices.Contains(r.knownImages, container.Image) {
+	if container == nil || slices.Contains(r.knownImages, container.Image) {
 		return ctx.Err()
 	}
 	return r.deployer.SaveBeforeCommand(ctx, r.project.Stack, specs, flags.Get[api.PointPolicy](r.in.Set, "restore-point"))
@@ -232,9 +233,7 @@ func (r *oneOff) prepare(ctx context.Context, d stack.Deployment) error {
 	for _, s := range d.Stack.Services {
 		r.fileSpecs = append(r.fileSpecs, s.Spec)
 	}
-	if err := r.findKnownImages(ctx); err != nil {
-		return err
-	}
+	r.findKnownImages()
 	if err := r.completeOptions(ctx, d); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/stack"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/planner"
 )
@@ -138,6 +139,8 @@ type upRun struct {
 	// project has the state from before the deployment, and selected the names of the services that the command is about.
 	project  *project
 	selected []string
+	// down has the services that "down" has removed, by name. Only a one-off command reads them.
+	down map[string]swarm.ServiceSpec
 }
 
 // deploy runs the deployment. hooks.Edit sees the stack before the flags leave services out.
@@ -152,7 +155,16 @@ func (u *upRun) deploy(ctx context.Context, hooks stack.UpHooks) error {
 	defer func() { done() }()
 	hooks.Edit = func(d stack.Deployment) error {
 		u.project = &project{Project: stack.Project{Stack: d.Stack.Name, Outline: d.Outline}, cli: u.cli}
-		if err := u.project.refresh(ctx); err != nil {
+		err := client.Together(
+			func() error { return u.project.refresh(ctx) },
+			func() (err error) {
+				if hooks.OneOff {
+					u.down, err = d.Deployer.DownServices(ctx, d.Stack.Name)
+				}
+				return err
+			},
+		)
+		if err != nil {
 			return err
 		}
 		for _, s := range d.Stack.Services {

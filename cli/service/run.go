@@ -73,24 +73,33 @@ func runContainer(ctx context.Context, cli *command.CLI, in command.Input) (err 
 	if !options.Stdin {
 		defer warnOfUnreadInput(cli)
 	}
-	return Run(ctx, cli, name, options)
-}
-
-// Run runs a one-off command in a new container of a service, and connects it to the streams of cli. It returns the
-// command's exit code as an error.
-func Run(ctx context.Context, cli *command.CLI, name string, options api.RunOptions) error {
-	r := &containerRun{execution: execution{CLI: cli, options: api.ExecOptions{TTY: options.TTY, Stdin: options.Stdin}}}
-	r.fd, r.terminal = term.GetFdInfo(cli.In)
-	if options.TTY && options.Stdin && !r.terminal {
-		return errors.New("the input device is not a TTY")
-	}
-	if options.TTY && r.terminal {
-		options.Size = r.size()
+	r, err := newContainerRun(cli, options)
+	if err != nil {
+		return err
 	}
 	if err := cli.Cluster().CheckRunCommand(ctx, name); err != nil {
 		return err
 	}
 	return r.run(ctx, name, options)
+}
+
+// Run runs a one-off command in a new container of a service that the caller has just found, and connects it to the streams
+// of cli. It returns the command's exit code as an error.
+func Run(ctx context.Context, cli *command.CLI, name string, options api.RunOptions) error {
+	r, err := newContainerRun(cli, options)
+	if err != nil {
+		return err
+	}
+	return r.run(ctx, name, options)
+}
+
+func newContainerRun(cli *command.CLI, options api.RunOptions) (*containerRun, error) {
+	r := &containerRun{execution: execution{CLI: cli, options: api.ExecOptions{TTY: options.TTY, Stdin: options.Stdin}}}
+	r.fd, r.terminal = term.GetFdInfo(cli.In)
+	if options.TTY && options.Stdin && !r.terminal {
+		return nil, errors.New("the input device is not a TTY")
+	}
+	return r, nil
 }
 
 // containerRun is the client side of a one-off command that runs in its own container.
@@ -100,6 +109,9 @@ type containerRun struct {
 }
 
 func (r *containerRun) run(ctx context.Context, service string, options api.RunOptions) error {
+	if options.TTY && r.terminal {
+		options.Size = r.size()
+	}
 	// Once the command has started, an interrupt is forwarded to the command instead of canceling the request.
 	request, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

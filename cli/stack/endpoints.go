@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
@@ -21,34 +24,64 @@ import (
 // printEndpoints prints where the services of a stack can be reached. The deployment has succeeded by then, so a
 // failed request is only a warning. state is the result of printer.stackState.
 func printEndpoints(ctx context.Context, cli *command.CLI, stack, state string) error {
-	services, err := stackServices(ctx, cli, stack)
+	var services []swarm.Service
+	var routes []api.HTTPRoute
+	var info struct{ Swarm swarm.Info }
+	// A limited token may not be allowed to read more than the services.
+	err := client.Together(
+		func() (err error) {
+			services, err = stackServices(ctx, cli, stack)
+			return err
+		},
+		func() error {
+			routes, _ = cli.Cluster().HTTPRoutes(ctx)
+			return nil
+		},
+		func() error {
+			info, _ = client.GetDocker[struct{ Swarm swarm.Info }](ctx, cli.Cluster(), "/info")
+			return nil
+		},
+	)
 	if err != nil {
 		warn(cli, "cannot list the ports of the services: "+cli.Explain(err))
 		return nil
 	}
-	// A limited token may not be allowed to read the routes.
-	routes, _ := cli.Cluster().HTTPRoutes(ctx)
-	checked := map[string]api.Explanation{}
+	checked, node := checkPorts(ctx, cli, services, info.Swarm)
+	return cli.PrintMarked(endpointsPage(stack, state, services, routes, checked, node).String())
+}
+
+// checkPorts returns the state of the published ports by service name, and the IP address at which clients reach them on the
+// node that answers the command. Both are only as complete as the user's token may read them.
+func checkPorts(ctx context.Context, cli *command.CLI, services []swarm.Service, own swarm.Info) (checked map[string]api.Explanation, node string) {
+	checked = map[string]api.Explanation{}
+	var mu sync.Mutex
+	var requests []func() error
 	for _, s := range services {
 		if len(s.Endpoint.Ports) == 0 {
 			continue
 		}
-		if state, err := cli.Cluster().Explain(ctx, s.ID, endpoint.ExplainParams{}); err == nil {
-			checked[s.Spec.Name] = state
-		}
+		requests = append(requests, func() error {
+			state, err := cli.Cluster().Explain(ctx, s.ID, endpoint.ExplainParams{})
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				checked[s.Spec.Name] = state
+			}
+			return err
+		})
 	}
-	return cli.PrintMarked(endpointsPage(stack, state, services, routes, checked, nodeAddress(ctx, cli)).String())
-}
-
-// nodeAddress returns the IP address at which clients reach the node that answers the command, as far as the user's
-// token may read it.
-func nodeAddress(ctx context.Context, cli *command.CLI) string {
-	info, _ := cli.Client.Info(ctx)
-	node, _, _ := cli.Client.NodeInspectWithRaw(ctx, info.Swarm.NodeID)
-	if public := api.PublicAddrOf(node.Spec.Labels); public.IsValid() {
-		return public.String()
+	node = cmp.Or(own.NodeAddr, "NODE")
+	if len(requests) > 0 && own.NodeID != "" {
+		requests = append(requests, func() error {
+			found, err := client.GetDocker[swarm.Node](ctx, cli.Cluster(), "/nodes/"+url.PathEscape(own.NodeID))
+			if public := api.PublicAddrOf(found.Spec.Labels); public.IsValid() {
+				node = public.String()
+			}
+			return err
+		})
 	}
-	return cmp.Or(info.Swarm.NodeAddr, "NODE")
+	_ = client.Together(requests...)
+	return checked, node
 }
 
 // endpointsPage lists the routes and published ports of services. checked has the state of the ports by service name, as

@@ -109,8 +109,8 @@ type stackFiles struct {
 	confirm func([]api.Question) error
 	// checksEnvironment is set if a user deploys or plans the files. The flags of a git stack yield to its stored variables.
 	checksEnvironment bool
-	// onlyNewWarnings is as in deploy.Options.
-	onlyNewWarnings bool
+	// ahead is set by "shoal up", which omits the warnings that the user has seen.
+	ahead *readAhead
 	// clusterErr is the reason why the cluster could not be asked for its values.
 	clusterErr error
 	// project and outline are set by load.
@@ -282,7 +282,7 @@ func (f *stackFiles) convert(ctx context.Context, name string) (*compose.Stack, 
 	if f.clusterErr != nil && err == nil && stack.Refused() == nil {
 		return nil, cmp.Or(requireManager(ctx, f.cli), f.clusterErr)
 	}
-	f.warnOfFiles(ctx, stack, project.Warnings...)
+	f.warnOfFiles(stack, project.Warnings...)
 	if err == nil {
 		err = f.confirmInputs(ctx, project)
 	}

@@ -19,6 +19,9 @@ import (
 func (f *stackFiles) useCluster(ctx context.Context, in command.Input) {
 	isDryRun := f.onlyPlans || slices.Contains(in.Names(), "dry-run") && in.Bool("dry-run")
 	f.input.Cluster = func(stack string) (inputs *compose.ClusterInputs) {
+		if f.ahead != nil {
+			defer f.ahead.start()()
+		}
 		// Mistakes in the files are reported first, also without a cluster.
 		deployer := deploy.Deployer{Cluster: f.cli.Cluster()}
 		if of := api.AsPreview(stack).PreviewOf; of != "" && in.Changed("preview") {

@@ -121,7 +121,12 @@ type projectClaim struct {
 
 // check returns an error if the stack belongs to another project, unless the user has chosen its name.
 func (c projectClaim) check(ctx context.Context, cli *command.CLI) error {
-	recorded, err := cli.Cluster().StackOrigin(ctx, c.stack)
+	return c.checkOrigin(ctx, cli, func() (api.Origin, error) { return cli.Cluster().StackOrigin(ctx, c.stack) })
+}
+
+// checkOrigin is check for a caller that may have read the stack's origin already.
+func (c projectClaim) checkOrigin(ctx context.Context, cli *command.CLI, origin func() (api.Origin, error)) error {
+	recorded, err := origin()
 	isHidden := errdefs.IsPermissionDenied(err) // A role may deploy a stack without the right to read its origin.
 	switch {
 	case err != nil && !isHidden:
@@ -196,12 +201,9 @@ func warnOfOtherOrigin(ctx context.Context, cli *command.CLI, stack *compose.Sta
 	return projectClaim{stack: stack.Name, origin: stack.Origin, named: true, adoptsUnknown: true}.check(ctx, cli)
 }
 
+// stackServices does not use Docker's client, whose first request costs another round trip for the API version.
 func stackServices(ctx context.Context, cli *command.CLI, stack string) ([]swarm.Service, error) {
-	docker, err := cli.API()
-	if err != nil {
-		return nil, err
-	}
-	return docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(stack)})
+	return observe.ServicesOf(ctx, cli.Cluster(), observe.StackFilter(stack))
 }
 
 // lookupTimeout keeps a cluster that does not answer from delaying an error message for long.

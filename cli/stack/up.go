@@ -155,7 +155,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	result := cmp.Or(hooks.outcome, &outcome{})
 	result.Stack = claim.stack
 	files.input.Selection = selectionOf(in)
-	files.onlyNewWarnings = !in.Bool("dry-run")
+	files.ahead = newReadAhead(ctx, cli, claim.stack, in.Bool("dry-run"))
 	files.checksEnvironment = files.checksEnvironment && !hooks.DeploysNothing // A refusal would hide edited files from a restart.
 	var stack *compose.Stack
 	var options deploy.Options
@@ -174,10 +174,12 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err != nil {
 		return loadFailure(err)
 	}
-	if err := requireManager(ctx, cli); err != nil {
-		return err
+	if _, err := files.ahead.origin(); err != nil { // A node that has answered is a manager.
+		if err := requireManager(ctx, cli); err != nil {
+			return err
+		}
 	}
-	if err := claim.check(ctx, cli); err != nil {
+	if err := claim.checkOrigin(ctx, cli, files.ahead.origin); err != nil {
 		return err // The refusal is not recorded, because the stack's history belongs to the other project.
 	}
 	options.OneOff, options.MayDeployNothing = hooks.OneOff, hooks.IsPartial
@@ -195,6 +197,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 		defer waiting.deployer().KeepAlive(ctx, stack.Name, turn.Number)()
 		if turn.HasWaited { // The other deployment may have changed the cluster's variables.
 			project.ForgetCluster()
+			files.ahead = newReadAhead(ctx, cli, claim.stack, in.Bool("dry-run"))
 			if stack, err = files.load(ctx, claim.stack); err != nil {
 				return loadFailure(err)
 			}
@@ -204,6 +207,7 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	if err := forceRecreate(ctx, cli, in, stack); err != nil {
 		return loadFailure(err)
 	}
+	options.Prior = files.ahead.prior()
 	options.RegistryAuth = projectRegistryAuth(files, in, stack)
 	options.RenewAnonymousVolumes = servicesToRenew(in, stack)
 	out := &printer{

@@ -58,7 +58,7 @@ func (l *neededLogins) auth(ctx context.Context, image string) (string, error) {
 			const text = `image %s is private, so deploying it from %s stores the "docker login" credentials for %s in the cluster: ` +
 				`to use other credentials, run "shoal registry login %[3]s"`
 			machine := cmp.Or(l.stack.Origin.Host, "this machine")
-			l.files.warnOfFiles(ctx, l.stack, fmt.Sprintf(text, image, machine, api.ImageHost(image)))
+			l.files.warnOfFiles(l.stack, fmt.Sprintf(text, image, machine, api.ImageHost(image)))
 		}
 	}
 	l.found[image] = auth
@@ -71,7 +71,7 @@ func (l *neededLogins) userLogin(ctx context.Context, image string) string {
 	auth, err := registry.Auth(ctx, image)
 	if err != nil {
 		if !l.warned {
-			l.files.warnOfFiles(ctx, l.stack, `your "docker login" credentials are not used: `+err.Error())
+			l.files.warnOfFiles(l.stack, `your "docker login" credentials are not used: `+err.Error())
 		}
 		l.warned = true
 		return ""

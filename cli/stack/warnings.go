@@ -15,12 +15,12 @@ import (
 
 // warnOfFiles prints the warnings about a project's files, and adds them to what its deployment records. stack is nil if the
 // files have an error, which a known warning may explain.
-func (f *stackFiles) warnOfFiles(ctx context.Context, stack *compose.Stack, warnings ...string) {
+func (f *stackFiles) warnOfFiles(stack *compose.Stack, warnings ...string) {
 	var known deploy.KnownWarnings
 	if stack != nil && stack.Sources != nil && stack.Sources.Compose && len(warnings) > 0 {
 		stack.Sources.Warnings = append(stack.Sources.Warnings, warnings...)
-		if f.onlyNewWarnings {
-			known = deploy.Deployer{Cluster: f.cli.Cluster()}.KnownWarnings(ctx, stack.Name)
+		if f.ahead != nil {
+			known = f.ahead.prior().Known
 		}
 	}
 	for _, text := range warnings {

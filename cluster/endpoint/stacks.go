@@ -188,6 +188,8 @@ type Index struct {
 	Winner, Removed uint64 `json:",omitempty"`
 	// Preparing is true while a deployment that began before the caller's is still building or uploading.
 	Preparing bool `json:",omitempty"`
+	// Deploying is true while a submitted deployment has no result.
+	Deploying bool `json:",omitempty"`
 }
 
 // CompareImagesParams are the parameters of CompareImages.

@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/control/feature"
+	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
@@ -79,6 +80,8 @@ func (s *server) stackIndex(r *request, in feature.Path) (endpoint.Index, error)
 	if grant := r.control.Grant(); grant.May(access.Read, access.Services, in.Ref) || grant.LogOnly {
 		order := releases.Stack(v, in.Ref)
 		index.Winner, index.Removed, index.Preparing = order.Winner, order.Removed, r.control.IsPreparing(r.Context(), order)
+		// A deployment that is submitted during this request must count as one or the other, so this needs a newer view.
+		index.Deploying = deployments.InProgress(r.control.View(), in.Ref) != nil
 	}
 	return index, nil
 }

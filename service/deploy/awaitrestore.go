@@ -12,6 +12,9 @@ import (
 
 // awaitRestore waits while the stack is being restored from a backup, because a plan depends on the restored services.
 func (d *deployment) awaitRestore(ctx context.Context) error {
+	if d.OneOff {
+		return nil // AwaitTurn has waited for every deployment, and a later restore makes the submission fail.
+	}
 	stack, began := d.stack.Name, time.Now()
 	for isFirst := true; ; isFirst = false {
 		// After an error, the leader still refuses a submission during a restore.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/imagerefs"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/service/buildcontext"
@@ -289,11 +291,8 @@ func (d *imageBuilder) setImages(ctx context.Context, isDryRun bool, build func(
 	if err != nil {
 		return err
 	}
-	services, err := d.servicesWithImages(ctx)
+	services, err := d.askBuildPlans(ctx, builds)
 	if err != nil {
-		return err
-	}
-	if err := d.askBuildPlans(ctx, builds, services); err != nil {
 		return err
 	}
 	if d.Options.Build.From != "" {
@@ -347,17 +346,35 @@ func setImageOfGroup(group []*imageBuild, build func(*imageBuild) error, reused 
 	return nil
 }
 
-// askBuildPlans asks the cluster for which platforms each image is needed, and which images it already has.
-func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild, services []swarm.Service) (err error) {
-	for _, b := range builds {
+// askBuildPlans asks the cluster for which platforms each image is needed, and which images it already has. It returns
+// the result of servicesWithImages.
+func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild) (services []swarm.Service, _ error) {
+	requests := []func() error{func() (err error) {
+		services, err = d.servicesWithImages(ctx)
+		return err
+	}}
+	failures := make([]error, len(builds))
+	for i, b := range builds {
+		requests = append(requests, func() error {
+			b.plan, failures[i] = d.cluster.PlanBuild(ctx, b.question())
+			return nil
+		})
+	}
+	if err := client.Together(requests...); err != nil {
+		return nil, err
+	}
+	for i, b := range builds {
 		name := b.spec.Name
-		b.plan, err = d.askBuildPlan(ctx, api.BuildQuestion{BuildSubject: b.subject, Platforms: b.Platforms})
+		err := buildError(failures[i])
+		if errors.As(err, &transient{}) { // Retries print warnings, so they run one after another.
+			b.plan, err = d.askBuildPlan(ctx, b.question())
+		}
 		switch {
 		case err != nil && b.owner != nil && ctx.Err() == nil:
 			// No node of this service can build. Like any service that names an image, it waits for a node that can run it.
 			b.plan = api.BuildPlan{Platforms: b.owner.plan.Platforms}
 		case err != nil:
-			return d.stack.ErrorAt("build", name, "service %s cannot be built: %s", name, d.explain(err))
+			return nil, d.stack.ErrorAt("build", name, "service %s cannot be built: %s", name, d.explain(err))
 		}
 		if len(b.plan.Skipped) > 0 {
 			d.warnOfFiles(fmt.Sprintf("%s is not built for %s: no node could run an image for that platform", name, strings.Join(b.plan.Skipped, ", ")))
@@ -371,7 +388,11 @@ func (d *imageBuilder) askBuildPlans(ctx context.Context, builds []*imageBuild, 
 			}
 		}
 	}
-	return nil
+	return services, nil
+}
+
+func (b *imageBuild) question() api.BuildQuestion {
+	return api.BuildQuestion{BuildSubject: b.subject, Platforms: b.Platforms}
 }
 
 // buildImage builds a service's image for each of its platforms. It uses a new tag, so that the image of

@@ -116,6 +116,8 @@ type Options struct {
 	NoStartWarning bool
 	// NoGitWarning omits the warning that the stack is deployed from git, and that the next commit overwrites it.
 	NoGitWarning bool
+	// Prior is the result of ReadPrior, if the caller has sent those requests together with its own.
+	Prior *Prior
 	// Decrypted holds the decrypted secret values that must be redacted from the stack's release history. It
 	// may be nil.
 	Decrypted *redact.Redactor
@@ -136,7 +138,6 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 	if err := run.begin(ctx); err != nil {
 		return run.refuse(ctx, err)
 	}
-	run.readKnownWarnings(ctx)
 	if err := run.announceFiles(ctx); err != nil {
 		return run.refuse(ctx, err)
 	}
@@ -243,20 +244,8 @@ func (d *deployment) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	d.warnIfFollowed(ctx)
+	d.usePrior(ctx)
 	return nil
-}
-
-// warnIfFollowed warns that the next git commit will overwrite a manual deployment or rollback, if the stack
-// is deployed from git.
-func (d *deployment) warnIfFollowed(ctx context.Context) {
-	if d.NoGitWarning {
-		return
-	}
-	if g, err := d.cluster.GitStack(ctx, d.stack.Name); err == nil {
-		d.warn(fmt.Sprintf("stack %s is deployed automatically from %s, so the next commit will overwrite this change: "+
-			"run \"shoal stack unfollow %[1]s\" to stop deploying from git", g.Stack, Followed(&g.GitSpec)))
-	}
 }
 
 // Followed describes the git repository URL, and the branch or other ref if one is set, from which a stack is

@@ -145,7 +145,7 @@ func (d *deployment) awaitTurn(ctx context.Context) error {
 		case isLeaderLost(err) && !isFirst && time.Since(answered) < leaderTimeout:
 		case err != nil:
 			return err
-		case index.Preparing || d.isDeploying(ctx, stack) && !d.coversRunning(ctx):
+		case index.Preparing || index.Deploying && !d.coversRunning(ctx):
 			answered = time.Now()
 		case d.OneOff && index.Removed != removed: // The command has no number of its own that the removal could supersede.
 			return errdefs.ErrConflict.WithMessage("the command was not run, because stack " + stack + " was removed while it waited")
@@ -184,8 +184,11 @@ func waitingNotice(stack string) events.Entry {
 
 // coversRunning reports whether the submission may supersede the deployment in progress. After an error, it may not.
 func (d *deployment) coversRunning(ctx context.Context) bool {
+	if d.OneOff {
+		return false
+	}
 	running := d.newestDeployment(ctx, d.stack.Name)
-	if d.OneOff || running.Phase != api.DeploymentRunning || running.GoesBack() {
+	if running.Phase != api.DeploymentRunning || running.GoesBack() {
 		return false
 	}
 	update, err := d.Cluster.DeploymentEvents(ctx, running.ID, endpoint.DeploymentEventsParams{})

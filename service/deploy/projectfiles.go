@@ -12,10 +12,10 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/compose/projectdir"
-	"github.com/shoal-cluster/shoal/service/deploy/observe"
 )
 
 // PathMounted says what has become of a relative path that services mount: project files or a volume.
@@ -29,22 +29,23 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 	if !d.stack.MountsProjectPaths() {
 		return nil
 	}
-	services, err := d.docker.ServiceList(ctx, swarm.ServiceListOptions{Filters: observe.StackFilter(d.stack.Name)})
+	var services []swarm.Service
+	var down map[string]swarm.ServiceSpec
+	err := client.Together(
+		func() (err error) {
+			services, down, err = d.servicesAndDown(ctx, true)
+			return err
+		},
+		func() error { return d.addVolumes(ctx, &deployed) },
+	)
 	if err != nil {
 		return err
 	}
 	for _, s := range services {
 		deployed.Services = append(deployed.Services, s.Spec)
 	}
-	down, err := d.DownServices(ctx, d.stack.Name)
-	if err != nil {
-		return err
-	}
 	for _, name := range slices.Sorted(maps.Keys(down)) {
 		deployed.Down = append(deployed.Down, down[name])
-	}
-	if err := d.addVolumes(ctx, &deployed); err != nil {
-		return err
 	}
 	deployed.Match = func(secrets []string, archive *projectdir.Archive) ([]api.Blob, error) {
 		return d.matchFiles(ctx, secrets, archive)

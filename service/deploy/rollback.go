@@ -24,7 +24,6 @@ func (d Deployer) Rollback(ctx context.Context, stack string, to uint64, options
 	}
 	run.isRollback = true
 	run.Yes = true // A rollback may be what ends an outage, so it is not refused for lack of a terminal.
-	run.readKnownWarnings(ctx)
 	// The announcement also brings the history up to date, which decides the default target.
 	_ = run.takeNumber(ctx)
 	defer d.KeepAlive(ctx, run.stack.Name, run.Number)()

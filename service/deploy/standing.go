@@ -22,8 +22,8 @@ type KnownWarnings struct {
 	ofFiles, ofServices []string
 }
 
-// KnownWarnings asks the cluster for the warnings that the user has seen. If the request fails, every warning is new.
-func (d Deployer) KnownWarnings(ctx context.Context, stack string) KnownWarnings {
+// knownWarnings asks the cluster for the warnings that the user has seen. If the request fails, every warning is new.
+func (d Deployer) knownWarnings(ctx context.Context, stack string) KnownWarnings {
 	known := KnownWarnings{ids: map[string]bool{}}
 	all, err := d.Cluster.StandingWarnings(ctx, endpoint.WarningParams{Stack: stack})
 	if err != nil {
@@ -46,12 +46,6 @@ func (d Deployer) KnownWarnings(ctx context.Context, stack string) KnownWarnings
 
 // Has reports whether a warning is known.
 func (k KnownWarnings) Has(text string) bool { return k.ids[standing.ID(text)] }
-
-func (d *deployment) readKnownWarnings(ctx context.Context) {
-	if d.OnlyNewWarnings {
-		d.known = d.KnownWarnings(ctx, d.stack.Name)
-	}
-}
 
 // isKnown reports whether an event is a warning that the user has seen.
 func (d *deployment) isKnown(event events.Event) bool {

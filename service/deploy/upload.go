@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
@@ -29,7 +30,21 @@ const (
 // uploadFiles sends the parts of the project files that the managers do not have, and returns when they are durable. It
 // changes nothing that a user can see: the managers remove parts that no secret refers to.
 func (d *deployment) uploadFiles(ctx context.Context) error {
-	for _, upload := range d.stack.Uploads {
+	// Usually the managers have everything, which takes one round trip to find out.
+	isComplete := make([]bool, len(d.stack.Uploads))
+	var checks []func() error
+	for i, upload := range d.stack.Uploads {
+		checks = append(checks, func() error {
+			missing, err := d.Cluster.KeepContent(ctx, d.stack.Name, upload.Blobs())
+			isComplete[i] = err == nil && len(missing) == 0
+			return err
+		})
+	}
+	_ = client.Together(checks...) // upload asks again, and reports an error that lasts.
+	for i, upload := range d.stack.Uploads {
+		if isComplete[i] {
+			continue
+		}
 		if err := d.upload(ctx, upload); err != nil {
 			return fmt.Errorf("send the project files %s: %w", upload.Path, err)
 		}
