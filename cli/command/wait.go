@@ -11,10 +11,10 @@ import (
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
-// All commands that wait for something use the same timing as the wait for a service to converge: the polling
-// interval, and how long the daemon may be unreachable.
 const (
-	PollEvery      = manage.PollEvery
+	// PollEvery is for waits for something that is not in the cluster state. All other waits use client.Changes.
+	PollEvery = 100 * time.Millisecond
+	// UnreachableFor is how long the daemon may be unreachable during any wait.
 	UnreachableFor = manage.UnreachableFor
 )
 

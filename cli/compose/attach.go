@@ -55,6 +55,7 @@ func upAttached(ctx context.Context, cli *command.CLI, in command.Input) error {
 			}),
 		})
 		close(result)
+		cancel()
 	}()
 	select {
 	case <-applying:
@@ -67,7 +68,7 @@ func upAttached(ctx context.Context, cli *command.CLI, in command.Input) error {
 	a.view = a.project.view()
 	background := context.WithoutCancel(ctx) // The logs continue while the services stop.
 	defer a.logs.close()
-	isDeploying, err := a.watch(ctx, result)
+	isDeploying, err := a.watch(ctx, deploying, result)
 	if ctx.Err() == nil && a.abortedBy == nil {
 		return asComposeError(ctx, err)
 	}
@@ -152,16 +153,22 @@ func (a *attachment) shows(key string) bool {
 }
 
 // watch returns when the deployment has failed, all shown containers have exited, an exit aborts the command, or ctx ends.
-func (a *attachment) watch(ctx context.Context, result <-chan error) (isDeploying bool, err error) {
+// deploying ends when the deployment has sent its result.
+func (a *attachment) watch(ctx, deploying context.Context, result <-chan error) (isDeploying bool, err error) {
 	isDeploying = true
-	for {
+	for changes := a.cli.Cluster().Changes(); ; {
+		if isDeploying {
+			changes.Wait(deploying)
+		} else {
+			changes.Wait(ctx)
+		}
 		var failure error
 		select {
 		case failure = <-result:
 			isDeploying = false
 		default:
 		}
-		if err := a.view.poll(ctx); err != nil {
+		if err := a.view.refreshDuringWait(ctx, changes); err != nil {
 			return isDeploying || ctx.Err() != nil && failure != nil, err
 		}
 		a.report(context.WithoutCancel(ctx))

@@ -132,6 +132,7 @@ func runEvents(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	since, until := flags.Get[time.Time](in.Set, "since"), flags.Get[time.Time](in.Set, "until")
 	var log eventLog
+	changes := cli.Cluster().Changes()
 	for isFirst := true; ; isFirst = false {
 		services, _ := p.named(in.Args) // A named service may have been removed.
 		for _, e := range log.update(services, time.Now()) {
@@ -149,7 +150,8 @@ func runEvents(ctx context.Context, cli *command.CLI, in command.Input) error {
 		if !until.IsZero() && time.Now().After(until) {
 			return nil
 		}
-		if err := p.poll(ctx); err != nil {
+		changes.WaitUntil(ctx, until)
+		if err := p.refreshDuringWait(ctx, changes); err != nil {
 			return err
 		}
 	}

@@ -115,8 +115,8 @@ func runStats(ctx context.Context, cli *command.CLI, in command.Input) error {
 			}
 		}
 		before = now
-		notify.Sleep(ctx, statsInterval-pollInterval) // poll reports an interrupt.
-		if err := p.poll(ctx); err != nil {
+		notify.Sleep(ctx, statsInterval) // The next call reports an interrupt.
+		if err := p.refreshDuringWait(ctx, cli.Cluster().Changes()); err != nil {
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/service"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
@@ -55,9 +55,6 @@ func timeoutFlag() *flags.Flag {
 	f.Short = "t"
 	return f
 }
-
-// pollInterval is how often commands read the tasks of a project while they wait.
-const pollInterval = 200 * time.Millisecond
 
 func runStart(ctx context.Context, cli *command.CLI, in command.Input) error {
 	p, services, err := openServices(ctx, cli, in, in.Args)
@@ -175,16 +172,21 @@ func (p *project) view() *project { return &project{Project: p.Project, cli: p.c
 // killStopping ignores errors, because the nodes kill the containers after their grace period in any case.
 func (p *project) killStopping(ctx context.Context, names []string, after time.Duration) {
 	stoppingSince := map[string]time.Time{}
-	for notify.Sleep(ctx, pollInterval) {
-		_ = p.refresh(ctx)
+	var due time.Time
+	for changes := p.cli.Cluster().Changes(); changes.WaitUntil(ctx, due); {
+		if p.refresh(ctx) != nil {
+			changes.Failed()
+		}
+		due = time.Time{}
 		for _, s := range p.services {
 			for _, c := range s.tasks {
 				if !slices.Contains(names, s.Spec.Name) || !c.isStopping() {
 					continue
 				}
 				stoppingSince[c.ID] = cmp.Or(stoppingSince[c.ID], time.Now())
-				if time.Since(stoppingSince[c.ID]) >= after {
-					_ = service.Signal(ctx, p.cli, c.ID, "KILL")
+				killAt := stoppingSince[c.ID].Add(after)
+				if time.Now().Before(killAt) || service.Signal(ctx, p.cli, c.ID, "KILL") != nil {
+					due = client.Earliest(due, killAt)
 				}
 			}
 		}
@@ -287,10 +289,10 @@ func (p *project) killService(ctx context.Context, s *deployed) error {
 	return err
 }
 
-// waitUntil refreshes the project until a condition is true.
+// waitUntil refreshes the project after each change, until a condition is true.
 func (p *project) waitUntil(ctx context.Context, isDone func() bool) error {
-	for {
-		if err := p.poll(ctx); err != nil || isDone() {
+	for changes := p.cli.Cluster().Changes(); ; changes.Wait(ctx) {
+		if err := p.refreshDuringWait(ctx, changes); err != nil || isDone() {
 			return err
 		}
 	}
@@ -299,10 +301,10 @@ func (p *project) waitUntil(ctx context.Context, isDone func() bool) error {
 // unreachableTimeout is how long the managers may fail to answer a command that waits, for example during an election.
 const unreachableTimeout = 30 * time.Second
 
-// poll waits for a moment, and refreshes the project.
-func (p *project) poll(ctx context.Context) error {
-	for began := time.Now(); notify.Sleep(ctx, pollInterval); {
-		if err := p.refresh(ctx); ctx.Err() == nil && (err == nil || time.Since(began) > unreachableTimeout) {
+// refreshDuringWait is refresh for a command that waits. It outlasts a short outage, and reports an interrupt.
+func (p *project) refreshDuringWait(ctx context.Context, changes *client.Changes) error {
+	for ; ctx.Err() == nil; changes.Wait(ctx) {
+		if err := p.refresh(ctx); ctx.Err() == nil && (err == nil || changes.Failed() > unreachableTimeout) {
 			return err
 		}
 	}

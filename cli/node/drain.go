@@ -107,10 +107,7 @@ func confirmMove(ctx context.Context, cli *command.CLI, pinned string) error {
 // or the user interrupts. It fails if the drain leaves one of these services without a running task.
 func awaitDrain(ctx context.Context, cli *command.CLI, node swarm.Node, displaced []string) error {
 	show := progress.NewDrain(cli.Out)
-	poll := time.NewTicker(command.PollEvery)
-	defer poll.Stop()
-	answered := time.Now()
-	for {
+	for changes := cli.Cluster().Changes(); ; changes.Wait(ctx) {
 		now, _, err := cli.Client.NodeInspectWithRaw(ctx, node.ID)
 		var done bool
 		if err == nil && now.Spec.Availability != swarm.NodeAvailabilityDrain {
@@ -126,18 +123,12 @@ func awaitDrain(ctx context.Context, cli *command.CLI, node swarm.Node, displace
 		case ctx.Err() != nil:
 			fmt.Fprintf(cli.Out, "Operation continuing in background.\nUse `shoal node ps %s` to check progress.\n", visible.Text(node.Description.Hostname))
 			return command.ErrInterrupted
-		case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
+		case client.IsErrConnectionFailed(err) && changes.Failed() < command.UnreachableFor:
 		case err != nil:
 			return err
 		case done:
 			awaitLoadBalancers(ctx, cli, node)
 			return nil
-		default:
-			answered = time.Now()
-		}
-		select {
-		case <-ctx.Done():
-		case <-poll.C:
 		}
 	}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/docker/docker/client"
 
@@ -67,20 +66,17 @@ func waitMoved(ctx context.Context, cli *command.CLI, moves []api.Move) error {
 	for _, m := range moves {
 		ours[m.Task] = true
 	}
-	left, answered := -1, time.Now()
-	poll := time.NewTicker(command.PollEvery)
-	defer poll.Stop()
-	for {
+	left := -1
+	for changes := cli.Cluster().Changes(); ; changes.Wait(ctx) {
 		now, err := cli.Cluster().RebalanceStatus(ctx)
 		switch {
 		case ctx.Err() != nil:
 			fmt.Fprintln(cli.Out, "The tasks continue to move in the background.")
 			return command.ErrInterrupted
-		case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
+		case client.IsErrConnectionFailed(err) && changes.Failed() < command.UnreachableFor:
 		case err != nil:
 			return err
 		default:
-			answered = time.Now()
 			n := 0
 			for _, m := range now.Moves {
 				if ours[m.Task] {
@@ -94,10 +90,6 @@ func waitMoved(ctx context.Context, cli *command.CLI, moves []api.Move) error {
 			if left == 0 {
 				return nil
 			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-poll.C:
 		}
 	}
 }

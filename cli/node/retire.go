@@ -13,7 +13,6 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/volume"
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 	"github.com/shoal-cluster/shoal/service/health"
 )
@@ -145,7 +144,8 @@ func (r retirement) hasOwnNodeLeft(ctx context.Context) bool {
 }
 
 func (r retirement) awaitRemoval(ctx context.Context) error {
-	for began := time.Now(); time.Since(began) < removalTimeout; {
+	changes := r.cli.Cluster().Changes()
+	for deadline := time.Now().Add(removalTimeout); time.Now().Before(deadline); {
 		node, exists := r.lookUp(ctx)
 		if !exists || r.isOwnNode && node.ID == "" && r.hasOwnNodeLeft(ctx) {
 			return nil
@@ -154,7 +154,10 @@ func (r retirement) awaitRemoval(ctx context.Context) error {
 		if isCanceled {
 			return fmt.Errorf("the removal of node %s was canceled, because its availability or role was changed", r.name())
 		}
-		if !notify.Sleep(ctx, command.PollEvery) {
+		if node.ID == "" {
+			changes.Failed()
+		}
+		if !changes.WaitUntil(ctx, deadline) {
 			fmt.Fprintf(r.cli.Out, "The removal of node %s continues in the background.\n", r.name())
 			return command.ErrInterrupted
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/rollout/manage"
@@ -38,7 +37,8 @@ func waitForRun(ctx context.Context, cli *command.CLI, made manage.Change, name 
 	if err := waitWith(ctx, cli, made, name, quiet, manage.WaitOptions{Observe: observeRun(cli, run)}); err != nil {
 		return err
 	}
-	for began := time.Now(); ; {
+	changes := cli.Cluster().Changes()
+	for deadline := time.Now().Add(recordedWithin); ; {
 		runs, err := cli.Cluster().JobRuns(ctx, made.Service)
 		if ctx.Err() != nil {
 			return command.ErrInterrupted
@@ -49,13 +49,13 @@ func waitForRun(ctx context.Context, cli *command.CLI, made manage.Change, name 
 		if ended {
 			return err
 		}
-		if time.Since(began) > recordedWithin { // A run of a global job may still be waiting for nodes that are down.
+		if !time.Now().Before(deadline) { // A run of a global job may still be waiting for nodes that are down.
 			if !quiet {
 				fmt.Fprintf(cli.Out, "The job run is still in progress: see 'shoal service runs %s'\n", name)
 			}
 			return nil
 		}
-		if !notify.Sleep(ctx, command.PollEvery) {
+		if !changes.WaitUntil(ctx, deadline) {
 			return command.ErrInterrupted
 		}
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/deploy"
 	"github.com/shoal-cluster/shoal/service/git"
 )
@@ -130,13 +129,11 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quiet bool) error {
 	var shown api.GitDeployment
 	checks := checkWaiter{cli: cli, quiet: quiet, began: time.Now()}
-	answered := time.Now()
-	for range notify.Every(ctx, command.PollEvery) {
+	var due time.Time
+	for changes := cli.Cluster().Changes(); changes.WaitUntil(ctx, due); {
+		due = time.Time{}
 		g, err := cli.Cluster().GitStack(ctx, asked.Stack)
-		switch {
-		case err == nil:
-			answered = time.Now()
-		case errdefs.IsNotFound(err) || time.Since(answered) > command.UnreachableFor:
+		if err != nil && (errdefs.IsNotFound(err) || changes.Failed() > command.UnreachableFor) {
 			return err
 		}
 		if err != nil || g.Looked < asked.Asked {
@@ -146,6 +143,7 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 			if err := checks.observe(&g.GitStack); err != nil {
 				return err
 			}
+			due = checks.began.Add(g.ConvergeWithin())
 			continue
 		}
 		if g.Last == nil || g.Last.Given < asked.Given {
@@ -171,7 +169,7 @@ func awaitCommit(ctx context.Context, cli *command.CLI, asked api.GitStack, quie
 	return command.ErrInterrupted
 }
 
-// outputSince returns the output that a git deployment has printed since the previous poll.
+// outputSince returns the output that a git deployment has printed since the previous read.
 func outputSince(was, is *api.GitDeployment) string {
 	text, seen := "", was.Skipped+len(was.Output)
 	if !was.StartedAt.Equal(is.StartedAt) {

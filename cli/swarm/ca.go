@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/docker/docker/api/types/swarm"
 	"github.com/docker/docker/client"
@@ -15,12 +14,10 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/progress"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	shoalclient "github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
-
-// rotationPoll is how often progress is polled while the root CA is rotated, as in Docker.
-const rotationPoll = 200 * time.Millisecond
 
 func caFlags() flags.Set {
 	return flags.Set{
@@ -58,7 +55,7 @@ func runCA(ctx context.Context, cli *command.CLI, api command.API, in command.In
 	if in.Bool("quiet") {
 		out = io.Discard
 	}
-	cluster, err := awaitRotation(ctx, api, progress.NewRotation(out))
+	cluster, err := awaitRotation(ctx, api, cli.Cluster().Changes(), progress.NewRotation(out))
 	if err != nil {
 		return err
 	}
@@ -89,22 +86,16 @@ func rotateSpec(f flags.Set, spec *swarm.Spec) error {
 
 // awaitRotation shows progress until every node has a certificate from the new root CA and trusts no other root CA.
 // It outlasts a restart of the daemon, because a user who repeated the command would start a second rotation.
-func awaitRotation(ctx context.Context, api client.APIClient, show *progress.Rotation) (swarm.Swarm, error) {
-	tick := time.NewTicker(rotationPoll)
-	defer tick.Stop()
-	for answered := time.Now(); ; {
+func awaitRotation(ctx context.Context, api client.APIClient, changes *shoalclient.Changes, show *progress.Rotation) (swarm.Swarm, error) {
+	for {
 		cluster, done, err := showRotation(ctx, api, show)
 		switch {
-		case client.IsErrConnectionFailed(err) && time.Since(answered) < command.UnreachableFor:
+		case client.IsErrConnectionFailed(err) && changes.Failed() < command.UnreachableFor:
 		case done || err != nil:
 			return cluster, err
-		default:
-			answered = time.Now()
 		}
-		select {
-		case <-ctx.Done():
+		if !changes.Wait(ctx) {
 			return cluster, ctx.Err()
-		case <-tick.C:
 		}
 	}
 }

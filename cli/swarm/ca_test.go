@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"io"
+	"net/http"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/progress"
+	shoalclient "github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/inprocess"
 )
 
 // restartingDaemon is unreachable until a time, and then has completed the rotation.
@@ -36,7 +39,8 @@ func TestRotationOutlastsARestartOfTheDaemon(t *testing.T) {
 	for downtime, wantError := range map[time.Duration]bool{2 * time.Second: false, 2 * command.UnreachableFor: true} {
 		synctest.Test(t, func(t *testing.T) {
 			daemon := restartingDaemon{backAt: time.Now().Add(downtime)}
-			if _, err := awaitRotation(t.Context(), daemon, progress.NewRotation(io.Discard)); (err != nil) != wantError {
+			changes := shoalclient.New("http://shoal", inprocess.Transport{Handler: http.NotFoundHandler()}).Changes()
+			if _, err := awaitRotation(t.Context(), daemon, changes, progress.NewRotation(io.Discard)); (err != nil) != wantError {
 				t.Errorf("with a daemon that is down for %s: %v", downtime, err)
 			}
 		})

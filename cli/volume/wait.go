@@ -12,7 +12,6 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
@@ -20,10 +19,10 @@ import (
 // progressEvery is how often the progress of a transfer is printed.
 const progressEvery = 5 * time.Second
 
-// watch polls a volume's status and passes it to the look callback, until the callback reports that it is
+// watch passes a volume's status to the look callback after each change, until the callback reports that it is
 // done or the user interrupts. The status is nil if the volume does not exist.
 func watch(ctx context.Context, cli *command.CLI, name string, look func(*api.VolumeStatus) (done bool, err error)) error {
-	for answered := time.Now(); ; {
+	for changes := cli.Cluster().Changes(); ; {
 		status, err := cli.Cluster().Volume(ctx, name, endpoint.VolumeParams{})
 		s := &status
 		if errdefs.IsNotFound(err) {
@@ -34,12 +33,12 @@ func watch(ctx context.Context, cli *command.CLI, name string, look func(*api.Vo
 			if done, err := look(s); done || err != nil {
 				return err
 			}
-			answered = time.Now()
-		case ctx.Err() == nil && time.Since(answered) > command.UnreachableFor:
+		case ctx.Err() == nil && changes.Failed() > command.UnreachableFor:
 			return fmt.Errorf("%w; the operation on volume %s continues in the background: "+
 				"\"shoal volume inspect --pretty %[2]s\" shows its progress", err, name)
 		}
-		if !notify.Sleep(ctx, command.PollEvery) {
+		// The number of transferred bytes is not in the cluster state.
+		if !changes.WaitUntil(ctx, time.Now().Add(progressEvery)) {
 			return command.ExitError{Code: command.ExitFailed, Msg: fmt.Sprintf("The operation on volume %s continues in the "+
 				"background: \"shoal volume inspect --pretty %[1]s\" shows its progress, and \"shoal volume cancel %[1]s\" cancels it.", name)}
 		}

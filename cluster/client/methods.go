@@ -140,6 +140,11 @@ func (c *Client) VerifyBackup(ctx context.Context, request api.VerifyRequest) (a
 	return Call(ctx, c, endpoint.VerifyBackup, "", endpoint.None{}, request)
 }
 
+// AwaitChange waits until the cluster state has changed, and returns the index of the state.
+func (c *Client) AwaitChange(ctx context.Context, params endpoint.ChangeParams) (endpoint.StateIndex, error) {
+	return Call(ctx, c, endpoint.AwaitChange, "", params, endpoint.None{})
+}
+
 // Reconnect gives this node the address of a manager, after it has lost contact with all managers.
 func (c *Client) Reconnect(ctx context.Context, request endpoint.ReconnectRequest) error {
 	_, err := Call(ctx, c, endpoint.Reconnect, "", endpoint.None{}, request)

@@ -30,6 +30,7 @@ func (s *server) serverRoutes() routeTable {
 		bind(endpoint.CreateClientCert, s.clientCert),
 		bind(endpoint.Diagnose, s.diagnose),
 		bind(endpoint.StackIndex, s.stackIndex),
+		bind(endpoint.AwaitChange, awaitChange),
 		bind(endpoint.RestoreCluster, s.restoreCluster),
 		bind(endpoint.PlanClusterRestore, s.planClusterRestore),
 		bind(endpoint.FullBackups, s.listFullBackups),

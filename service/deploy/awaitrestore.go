@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
 
@@ -15,7 +14,12 @@ func (d *deployment) awaitRestore(ctx context.Context) error {
 	if d.OneOff {
 		return nil // AwaitTurn has waited for every deployment, and a later restore makes the submission fail.
 	}
-	stack, began := d.stack.Name, time.Now()
+	stack := d.stack.Name
+	var deadline time.Time
+	if !d.Unattended {
+		deadline = deadlineAfter(d.Timeout)
+	}
+	changes := d.Cluster.Changes()
 	for isFirst := true; ; isFirst = false {
 		// After an error, the leader still refuses a submission during a restore.
 		newest := d.newestDeployment(ctx, stack)
@@ -26,11 +30,11 @@ func (d *deployment) awaitRestore(ctx context.Context) error {
 			d.emit(events.Notice(fmt.Sprintf("Waiting until stack %s is restored from backup %s; 'shoal stack cancel %[1]s' ends the restore",
 				stack, newest.Backup)))
 		}
-		if d.Timeout > 0 && !d.Unattended && time.Since(began) >= d.Timeout {
+		if hasPassed(deadline) {
 			text := fmt.Sprintf("nothing was changed, because stack %s is still being restored after %s", stack, d.Timeout)
 			return &events.RolloutError{Result: api.ReleaseTimedOut, Next: text}
 		}
-		if !notify.Sleep(ctx, retryInterval) {
+		if !changes.WaitUntil(ctx, deadline) {
 			return ctx.Err()
 		}
 	}

@@ -132,7 +132,8 @@ func (d Deployer) AwaitTurn(ctx context.Context, stack *compose.Stack, options O
 // leave other services on mixed versions. Its requests keep the deployment's place among those that wait.
 func (d *deployment) awaitTurn(ctx context.Context) error {
 	stack := d.stack.Name
-	began, answered := time.Now(), time.Now()
+	deadline := deadlineAfter(d.Timeout)
+	changes := d.cluster.Changes()
 	var removed uint64
 	for isFirst := true; ; isFirst = false {
 		index, err := d.cluster.StackIndex(ctx, stack)
@@ -142,11 +143,10 @@ func (d *deployment) awaitTurn(ctx context.Context) error {
 		switch {
 		case errdefs.IsPermissionDenied(err):
 			return nil // A token for a preview environment has no rights before the preview exists.
-		case isLeaderLost(err) && !isFirst && time.Since(answered) < leaderTimeout:
+		case isLeaderLost(err) && !isFirst && changes.Failed() < leaderTimeout:
 		case err != nil:
 			return err
 		case index.Preparing || index.Deploying && !d.coversRunning(ctx):
-			answered = time.Now()
 		case d.OneOff && index.Removed != removed: // The command has no number of its own that the removal could supersede.
 			return errdefs.ErrConflict.WithMessage("the command was not run, because stack " + stack + " was removed while it waited")
 		case d.OneOff:
@@ -159,15 +159,29 @@ func (d *deployment) awaitTurn(ctx context.Context) error {
 			d.hasWaited = true
 			d.emit(waitingNotice(stack))
 		}
-		if d.Timeout > 0 && time.Since(began) >= d.Timeout {
+		if hasPassed(deadline) {
 			text := fmt.Sprintf("nothing was changed, because another deployment of stack %s is still in progress after %s", stack, d.Timeout)
 			return &events.RolloutError{Result: api.ReleaseTimedOut, Next: text}
 		}
-		if !notify.Sleep(ctx, retryInterval) {
+		due := deadline
+		if index.Preparing { // The cluster state does not change if the other client dies.
+			due = client.Earliest(due, time.Now().Add(heartbeatInterval))
+		}
+		if !changes.WaitUntil(ctx, due) {
 			return ctx.Err()
 		}
 	}
 }
+
+// deadlineAfter returns the end of a timeout that begins now, or the zero time for a timeout of 0.
+func deadlineAfter(timeout time.Duration) time.Time {
+	if timeout <= 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(timeout)
+}
+
+func hasPassed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
 
 // newestDeployment returns the zero value if a stack has no deployments, or after an error. The caller's next request reports
 // an error that lasts.

@@ -11,7 +11,6 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
@@ -115,8 +114,9 @@ func (d Deployer) planAfterDeployment(ctx context.Context, stack string, change 
 	if d.isDeploying(ctx, stack) {
 		d.emit(waitingNotice(stack))
 	}
-	for began := time.Now(); d.isDeploying(ctx, stack) && (timeout == 0 || time.Since(began) < timeout); {
-		if !notify.Sleep(ctx, retryInterval) {
+	deadline := deadlineAfter(timeout)
+	for changes := d.Cluster.Changes(); d.isDeploying(ctx, stack) && !hasPassed(deadline); {
+		if !changes.WaitUntil(ctx, deadline) {
 			return planned, ctx.Err()
 		}
 	}

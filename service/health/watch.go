@@ -47,6 +47,18 @@ func (w *Watch) Own(o Observation) Observation { return o.Of(w.rollout) }
 // Converged reports whether all tasks were running or complete at the last observation.
 func (w *Watch) Converged() bool { return !w.since.IsZero() || w.completed }
 
+// GivesUpAt returns when the Watch ends if the next observations are like the last one: tasks are missing, or refuse
+// connections. It returns the zero time if there is no such problem, or if its time has passed.
+func (w *Watch) GivesUpAt(now time.Time) (at time.Time) {
+	for _, since := range []time.Time{w.lostAt, w.refusedAt} {
+		end := since.Add(lostAfter)
+		if end.After(now) && (at.IsZero() || end.Before(at)) {
+			at = end
+		}
+	}
+	return at
+}
+
 // RolledBack reports whether the last update was rolled back, or is being rolled back.
 func (w *Watch) RolledBack() bool { return w.rollback }
 

@@ -10,15 +10,13 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 	dockerclient "github.com/docker/docker/client"
 
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/service/deploy/observe"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
 const (
-	// PollEvery is the polling interval. It is short enough for a smooth progress display, and long enough
-	// not to overload the managers.
-	PollEvery = 100 * time.Millisecond
-	// nodesEvery is longer: there are many nodes, and only whether they are down matters.
+	// nodesEvery limits how often the nodes are read: there are many, and only whether they are down matters.
 	nodesEvery = 2 * time.Second
 	// UnreachableFor is how long the daemon may be unreachable, for example while it restarts.
 	UnreachableFor = 15 * time.Second
@@ -30,7 +28,7 @@ const (
 type WaitOptions struct {
 	// Observe returns the state of the service. The default is observe.Service.
 	Observe func(ctx context.Context, id string) (health.Observation, error)
-	// Show receives the progress about ten times a second.
+	// Show receives the progress after changes, and every second of the monitor period.
 	Show func(health.Frame) error
 	// OnCrashLoop receives one report if tasks fail repeatedly outside an update. The wait continues.
 	OnCrashLoop func(report string)
@@ -53,29 +51,21 @@ func (e UnplaceableError) Error() string {
 	return fmt.Sprintf("tasks without a node; they start as soon as there is one: see 'shoal service explain %s'", e.Service)
 }
 
-// Wait polls the state of a service and passes it to the progress tracker in the parameter "watch", until the
+// Wait reads the state of a service after each change, and passes it to the progress tracker in the parameter "watch", until the
 // service has converged or its update has failed. If ctx is canceled first, Wait returns ctx.Err(), and the
 // cluster continues the update.
 func (c Client) Wait(ctx context.Context, id, name string, watch *health.Watch, options WaitOptions) error {
-	w := &waiter{Client: c, id: id, name: name, watch: watch, options: options, answered: time.Now()}
+	w := &waiter{Client: c, id: id, name: name, watch: watch, options: options}
 	if options.Watches != nil {
 		return options.Watches.awaitReady(ctx, w)
 	}
-	return pollUntil(ctx, w.look)
-}
-
-// pollUntil calls look until it is done or fails.
-func pollUntil(ctx context.Context, look func(context.Context) (isDone bool, err error)) error {
-	poll := time.NewTicker(PollEvery)
-	defer poll.Stop()
+	changes := c.Cluster.Changes()
 	for {
-		if isDone, err := look(ctx); isDone || err != nil {
+		if isDone, err := w.look(ctx, changes); isDone || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !changes.WaitUntil(ctx, w.due) {
 			return ctx.Err()
-		case <-poll.C:
 		}
 	}
 }
@@ -87,17 +77,19 @@ type waiter struct {
 	watch    *health.Watch
 	options  WaitOptions
 
-	nodes    map[string]bool
-	nodesAt  time.Time
-	answered time.Time
-	stuck    time.Time // stuck is the time since which tasks have been unschedulable, or zero.
-	idle     time.Time // idle is the time since which the service has had no task that is meant to run, or zero.
-	earlier  map[string]bool
+	nodes   map[string]bool
+	nodesAt time.Time
+	due     time.Time // due is when the service must be evaluated again even if nothing changes, or zero.
+	stuck   time.Time // stuck is the time since which tasks have been unschedulable, or zero.
+	idle    time.Time // idle is the time since which the service has had no task that is meant to run, or zero.
+	earlier map[string]bool
 }
 
 // look reads the state of the service once.
-func (w *waiter) look(ctx context.Context) (isDone bool, err error) {
-	if time.Since(w.nodesAt) >= nodesEvery {
+func (w *waiter) look(ctx context.Context, changes *client.Changes) (isDone bool, err error) {
+	w.due = w.nodesAt.Add(nodesEvery) // The change may be that of a node.
+	if !time.Now().Before(w.due) {
+		w.due = time.Time{}
 		if down, err := w.downNodes(ctx); err == nil {
 			w.nodes, w.nodesAt = down, time.Now()
 		}
@@ -106,15 +98,29 @@ func (w *waiter) look(ctx context.Context) (isDone bool, err error) {
 	switch {
 	case ctx.Err() != nil:
 		return false, ctx.Err()
-	case dockerclient.IsErrConnectionFailed(err) && time.Since(w.answered) < UnreachableFor:
+	case dockerclient.IsErrConnectionFailed(err) && changes.Failed() < UnreachableFor:
 		return false, nil
 	case err != nil:
 		return false, err
 	}
-	w.answered = time.Now()
 	seen = w.watch.Own(seen)
 	seen.Down = w.nodes
-	return w.evaluate(ctx, seen, w.answered)
+	return w.evaluate(ctx, seen, time.Now())
+}
+
+// nextTimer returns when the progress or the result changes through time alone, or the zero time.
+func (w *waiter) nextTimer(frame health.Frame, now time.Time) time.Time {
+	timers := []time.Time{w.watch.GivesUpAt(now)}
+	if !frame.VerifiedAt.IsZero() {
+		timers = append(timers, frame.VerifiedAt.Add(time.Second-frame.Remaining)) // The countdown shows its next second.
+	}
+	if !w.stuck.IsZero() {
+		timers = append(timers, w.stuck.Add(health.UnplaceableFor))
+	}
+	if !w.idle.IsZero() {
+		timers = append(timers, w.idle.Add(noTasksFor))
+	}
+	return client.Earliest(timers...)
 }
 
 func (w *waiter) observe(ctx context.Context) (health.Observation, error) {
@@ -140,6 +146,7 @@ func (w *waiter) evaluate(ctx context.Context, seen health.Observation, now time
 			return true, nil
 		}
 	}
+	w.due = client.Earliest(w.due, w.nextTimer(frame, now))
 	crashes := !seen.Update().InProgress() && health.InCrashLoop(withoutTasks(seen, w.earlier))
 	if crashes && result == nil && w.options.EndsOnCrashLoop {
 		result = errKeepsFailing
