@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// dataPollEvery is how often a drain asks for the node's data. The leader looks at all volumes for each answer.
-	dataPollEvery = 500 * time.Millisecond
+	// dataPause is the least time between two requests for the node's data. The leader looks at all volumes for each answer.
+	dataPause = 500 * time.Millisecond
 	// failingLimit is how long a drain waits for data whose transfers fail. The leader makes at least two attempts in that time.
 	failingLimit = 3 * time.Minute
 )
@@ -37,7 +37,7 @@ type dataWait struct {
 func awaitData(ctx context.Context, cli *command.CLI, node swarm.Node) (staying []api.HeldData, _ error) {
 	w := dataWait{cli: cli, node: node, shown: map[string]bool{}, failingSince: map[string]time.Time{}}
 	name := visible.Text(node.Description.Hostname)
-	for answered := time.Now(); ; {
+	for changes := cli.Cluster().Changes(); ; {
 		now, _, err := cli.Client.NodeInspectWithRaw(ctx, node.ID)
 		if err == nil && now.Spec.Availability != swarm.NodeAvailabilityDrain {
 			return nil, fmt.Errorf("node %s is no longer being drained: its availability is %q", name, now.Spec.Availability)
@@ -49,13 +49,15 @@ func awaitData(ctx context.Context, cli *command.CLI, node swarm.Node) (staying 
 		switch {
 		case err == nil && !w.show(held):
 			return held, nil
-		case err == nil:
-			answered = time.Now()
-		case ctx.Err() != nil:
-		case errdefs.IsNotFound(err), errdefs.IsNotImplemented(err), errdefs.IsPermissionDenied(err), time.Since(answered) > command.UnreachableFor:
+		case err == nil, ctx.Err() != nil:
+		case errdefs.IsNotFound(err), errdefs.IsNotImplemented(err), errdefs.IsPermissionDenied(err), changes.Failed() > command.UnreachableFor:
 			return nil, err
 		}
-		if !notify.Sleep(ctx, dataPollEvery) {
+		var due time.Time
+		if slices.ContainsFunc(held, func(h api.HeldData) bool { return h.Kind == api.HeldBuiltImage }) {
+			due = time.Now().Add(dataPause) // The cluster state does not say which nodes have an image.
+		}
+		if !notify.Sleep(ctx, dataPause) || !changes.WaitUntil(ctx, due) {
 			fmt.Fprintf(cli.Out, "The data of node %s keeps moving in the background. Repeat the command to continue.\n", name)
 			return nil, command.ErrInterrupted
 		}

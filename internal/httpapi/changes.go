@@ -3,10 +3,10 @@ package httpapi
 import (
 	"context"
 	"strconv"
-	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
+	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control/feature"
 )
@@ -16,7 +16,7 @@ import (
 func awaitChange(r *request, in feature.Query[endpoint.ChangeParams]) (endpoint.StateIndex, error) {
 	within := endpoint.MaxChangeWait
 	if text := in.Params.Within; text != "" {
-		wanted, err := time.ParseDuration(text)
+		wanted, err := parse.Duration(text)
 		if err != nil || wanted < 0 {
 			return endpoint.StateIndex{}, invalid("invalid value %q for within: must be a duration such as 500ms", text)
 		}
