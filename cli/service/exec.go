@@ -27,6 +27,10 @@ const exitUnknown = 125
 // exitInterrupted is the exit code that shells report after Ctrl-C.
 const exitInterrupted = 130
 
+// execFrameSize is the size of the frames of a command's input. It is small, because an older node reads nothing until the
+// command has taken a whole frame, and may be unable to send the command's output meanwhile.
+const execFrameSize = 32 << 10
+
 // ExecCommand returns the "shoal exec" command.
 func ExecCommand() command.Spec {
 	return command.Spec{
@@ -124,7 +128,7 @@ func (x *execution) run(ctx context.Context, task string) error {
 	defer restore()
 	if x.options.Stdin {
 		// A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
-		go x.forwardStdin(x.In, nil)
+		go x.forwardStdin(x.In, execFrameSize, nil)
 	}
 	return x.show(ctx, task, response.Body)
 }
@@ -157,8 +161,8 @@ func (x *execution) raw() bool { return x.options.TTY && x.options.Stdin && x.te
 // forwardStdin forwards standard input to the remote command until the input ends. Write errors are ignored,
 // because the show method reports how the command exited. If the window channel is not nil, it provides flow
 // control: forwardStdin waits for a free slot in the channel before sending each frame.
-func (x *execution) forwardStdin(in io.Reader, window chan<- struct{}) {
-	buf := make([]byte, bulk.BlockSize)
+func (x *execution) forwardStdin(in io.Reader, frameSize int, window chan<- struct{}) {
+	buf := make([]byte, frameSize)
 	var frame api.FrameBuffer
 	for {
 		n, err := in.Read(buf)

@@ -194,7 +194,7 @@ func (r *containerRun) show(ctx context.Context, from io.Reader) error {
 			}
 			defer restore()
 			if r.started.Store(true); r.options.Stdin {
-				go r.forwardStdin(readAhead(r.In), untaken) // A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
+				go r.forwardStdin(readAhead(r.In), bulk.BlockSize, untaken) // A read from a terminal cannot be interrupted, so this goroutine runs until the process exits.
 			}
 		case api.FrameTaken:
 			select {
