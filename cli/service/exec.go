@@ -27,8 +27,8 @@ const exitUnknown = 125
 // exitInterrupted is the exit code that shells report after Ctrl-C.
 const exitInterrupted = 130
 
-// execFrameSize is the size of the frames of a command's input. It is small, because an older node reads nothing until the
-// command has taken a whole frame, and may be unable to send the command's output meanwhile.
+// execFrameSize is the size of the frames of a command's input. It is small, because a node reads no more input until
+// the command has taken a whole frame, and an older leader accepts little output meanwhile.
 const execFrameSize = 32 << 10
 
 // ExecCommand returns the "shoal exec" command.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -31,6 +32,12 @@ const (
 	// server for each connection, even an unauthenticated one, and the client for each request with a large
 	// body.
 	maxFrame = 64 << 10
+	// connectionWindow is the number of bytes that a peer may send before handlers read them. It bounds the memory of a
+	// connection, even an unauthenticated one.
+	connectionWindow = 1 << 20
+	// streamWindow is as large as possible, so that only connectionWindow applies. net/http queues the updates of a stream's
+	// window behind the stream's response. Input that a command does not read would otherwise block the command's output.
+	streamWindow = math.MaxInt32
 	// readHeaderTimeout bounds how long a peer may take to send the headers.
 	readHeaderTimeout = 10 * time.Second
 	// idleTimeout is how long an unused connection of another node stays open.
@@ -105,8 +112,12 @@ func NewServer(by Rules, endpoints []Endpoint, log *zap.Logger) (*http.Server, e
 		ReadHeaderTimeout: readHeaderTimeout,
 		MaxHeaderBytes:    maxHeader,
 		IdleTimeout:       idleTimeout,
-		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: maxFrame},
-		ErrorLog:          zap.NewStdLog(log.Named("peers")),
+		HTTP2: &http.HTTP2Config{
+			MaxReadFrameSize:              maxFrame,
+			MaxReceiveBufferPerConnection: connectionWindow,
+			MaxReceiveBufferPerStream:     streamWindow,
+		},
+		ErrorLog: zap.NewStdLog(log.Named("peers")),
 	}, nil
 }
 

@@ -18,19 +18,11 @@ import (
 type execArgs struct {
 	TaskID  string
 	Options api.ExecOptions
-	// IsWindowed asks the node to acknowledge the bytes that it has consumed; see windowedExec.
-	IsWindowed bool `json:",omitempty"`
 }
 
 // Exec runs a command in a task on the task's node.
 func Exec(ctx context.Context, s *session.Server, nodeID, taskID string, opts api.ExecOptions) (io.ReadWriteCloser, error) {
-	// The client of a one-off command keeps its own window.
-	args := execArgs{TaskID: taskID, Options: opts, IsWindowed: opts.Stdin && !opts.Attach}
-	node, err := execCall.Open(ctx, s, nodeID, args)
-	if err != nil || !args.IsWindowed {
-		return node, err
-	}
-	return newWindowedExec(node), nil
+	return execCall.Open(ctx, s, nodeID, execArgs{taskID, opts})
 }
 
 // exec runs a command in a task of this node. The command's input and output are sent as frames.
@@ -48,22 +40,15 @@ func (n *Node) exec(ctx context.Context, a execArgs, in io.ReadCloser, w io.Writ
 		x.Close()
 		return err
 	}
-	out := &frames{w: w}
-	acknowledgments := io.Discard
-	if a.IsWindowed {
-		acknowledgments = out
-	}
 	heard := make(chan struct{})
-	go func() {
-		defer close(heard)
-		forwardExecFrames(ctx, in, x, acknowledgments)
-	}()
+	go func() { defer close(heard); forwardExecFrames(ctx, in, x) }()
 	defer func() {
 		x.Close()
 		_ = in.Close()
 		<-heard
 	}()
 
+	out := &frames{w: w}
 	err = x.Output(out.kind(api.FrameStdout), out.kind(api.FrameStderr))
 	var res api.ExecResult
 	if err == nil {
@@ -76,22 +61,18 @@ func (n *Node) exec(ctx context.Context, a execArgs, in io.ReadCloser, w io.Writ
 }
 
 // forwardExecFrames forwards the client's frames to a command. The command keeps running even if it no longer reads its input.
-func forwardExecFrames(ctx context.Context, in io.Reader, x *docker.Exec, acknowledgments io.Writer) {
-	acknowledge(acknowledgments, 0) // The leader keeps the window from now on.
+func forwardExecFrames(ctx context.Context, in io.Reader, x *docker.Exec) {
 	in = bufio.NewReaderSize(in, bulk.BlockSize)
 	var buffer api.FrameBuffer
-	consumed := 0
-	for isReading := true; ; {
+	for {
 		kind, payload, err := buffer.ReadFrame(in)
 		if err != nil {
 			_ = x.CloseWrite()
 			return
 		}
-		isReading = isReading && forwardExecFrame(ctx, kind, payload, x) == nil
-		consumed += len(buffer.Bytes())
-		if consumed >= bulk.BlockSize {
-			acknowledge(acknowledgments, consumed)
-			consumed = 0
+		if forwardExecFrame(ctx, kind, payload, x) != nil {
+			_, _ = io.Copy(io.Discard, in)
+			return
 		}
 	}
 }
