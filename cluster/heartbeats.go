@@ -13,7 +13,7 @@ import (
 // separately. Instead, the leader triggers the heartbeats to all followers together, at the moments of package poll.
 // Raft's own timers are set so that they expire only if a trigger is late; see planTimeouts.
 
-// heartbeatsPerTimeout is how many heartbeats the leader sends in one election timeout, which makes one every 50 ms
+// heartbeatsPerTimeout is how many heartbeats the leader sends in one election timeout, which is one heartbeat every 50 ms
 // by default. With fewer, a heartbeat that TCP has to retransmit would arrive after the timeout.
 const heartbeatsPerTimeout = 6
 

@@ -136,6 +136,7 @@ func (f *portForwarder) serve(ctx context.Context, conn net.Conn, port uint16) e
 	defer context.AfterFunc(ctx, func() { tunnel.Reset(conn) })()
 	stream, target, err := tunnel.Open(ctx, f.cli.Cluster(), endpoint.PortForward, f.ref, api.ForwardOptions{Port: port})
 	if err == nil {
+		stream.KeepsFramesSmall = true
 		f.announce(target)
 		err = forwardConnection(conn, stream)
 	}

@@ -164,10 +164,9 @@ func (c projectClaim) checkRecorded(cli *command.CLI, recorded api.Origin) error
 	}
 	sameHost := recorded.Host == c.origin.Host
 	otherCheckout := !sameHost || recorded.Dir != c.origin.Dir
-	if c.namedByFile {
-		c.named = false
-	}
-	mayBeMeant := deploy.MayHaveMoved(recorded, c.origin) || c.namedByFile && !deploy.SameProject(recorded, c.origin)
+	sharesOnlyName := c.namedByFile && c.isOfOtherProject(recorded)
+	c.named = c.named && !sharesOnlyName
+	mayBeMeant := sharesOnlyName || deploy.MayHaveMoved(recorded, c.origin)
 	switch {
 	case c.confirm != nil && !c.named && mayBeMeant:
 		text := fmt.Sprintf(`stack %s %s; this folder would replace it. If this is the same project, add "%s %s". `+
@@ -233,7 +232,13 @@ func (c projectClaim) ownsByName(ctx context.Context, cli *command.CLI) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	recorded, _ := cli.Cluster().StackOrigin(ctx, c.stack) // A role may use a stack without the right to read its origin.
-	return recorded == api.Origin{} || deploy.SameProject(recorded, c.origin)
+	return !c.isOfOtherProject(recorded)
+}
+
+// isOfOtherProject reports whether a stack is known to come from another project: from a folder that exists beside this one, or
+// from another repository. A CI job without git has a new folder each time, so another path alone proves nothing.
+func (c projectClaim) isOfOtherProject(recorded api.Origin) bool {
+	return recorded != api.Origin{} && !deploy.SameProject(recorded, c.origin) && !deploy.MayHaveMoved(recorded, c.origin)
 }
 
 // isStackOf reports whether a stack was deployed from a project's folder, from another checkout of its repository, or from git.

@@ -161,7 +161,7 @@ type GitDeployment struct {
 // maxOutages ends the attempts after two and a half hours, because the registry may have been removed for good.
 const maxOutages = 10
 
-// AwaitsRegistry reports whether the leader tries the commit again, because only a registry that did not answer has refused it.
+// AwaitsRegistry reports whether the leader tries the commit again, which was refused because a registry did not answer.
 func (d *GitDeployment) AwaitsRegistry() bool {
 	return d.State == GitRefused && !d.Rebuild && d.Outages > 0 && d.Outages < maxOutages
 }

@@ -98,6 +98,8 @@ type StackInputs struct {
 	// DataFrom is ComposeSources.DataFrom of the last deployment, and Env has the names in its Env.
 	DataFrom map[string]string `json:",omitempty"`
 	Env      []string          `json:",omitempty"`
+	// RemovedDataFrom is set in place of DataFrom after "down", which has removed the secrets.
+	RemovedDataFrom map[string]string `json:",omitempty"`
 }
 
 // InputRequest names the StackInputs that a deployment needs.

@@ -65,7 +65,7 @@ func (c *Changes) WaitUntil(ctx context.Context, due time.Time) bool {
 	return ctx.Err() == nil
 }
 
-// await has the leader end the wait, because canceling a request would close its connection.
+// await lets the leader end the wait, because canceling a request would close its connection.
 func (c *Changes) await(ctx context.Context, within time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, within+lateBy)
 	defer cancel()

@@ -37,6 +37,7 @@ const (
 	connectionWindow = 1 << 20
 	// streamWindow is as large as possible, so that only connectionWindow applies. net/http queues the updates of a stream's
 	// window behind the stream's response. Input that a command does not read would otherwise block the command's output.
+	// net/http documents a smaller limit, but accepts this value. TestUnreadResponseDoesNotBlockTheRequest checks that.
 	streamWindow = math.MaxInt32
 	// readHeaderTimeout bounds how long a peer may take to send the headers.
 	readHeaderTimeout = 10 * time.Second

@@ -31,6 +31,8 @@ var ErrLost = errors.New("the connection to the task was lost")
 type Stream struct {
 	// Stderr receives the node's FrameStderr data during calls of Read.
 	Stderr io.Writer
+	// KeepsFramesSmall limits what a stalled stream holds on the leader, for a client with many streams. Set it before reading.
+	KeepsFramesSmall bool
 	// Sizes has the client's latest terminal size.
 	Sizes chan api.Size
 
@@ -167,7 +169,11 @@ func (s *Stream) consume() (api.FrameKind, error) {
 	default:
 		s.current = f
 	}
-	_ = s.send(api.FrameTaken, binary.BigEndian.AppendUint32(nil, ChunkSize)) // receive reports a lost connection.
+	var chunkSize []byte
+	if !s.KeepsFramesSmall {
+		chunkSize = binary.BigEndian.AppendUint32(nil, ChunkSize)
+	}
+	_ = s.send(api.FrameTaken, chunkSize) // receive reports a lost connection.
 	return f.kind, nil
 }
 

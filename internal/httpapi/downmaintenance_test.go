@@ -15,6 +15,8 @@ func TestMaintenanceOutlastsDown(t *testing.T) {
 		{[]string{"http maintenance on shop_web", "down"}, true, false},
 		{[]string{"compose down web"}, true, false},
 		{[]string{"http maintenance off shop_web", "down"}, false, false},
+		{[]string{"http maintenance on shop", "http maintenance on shop_api", "down"}, true, true},
+		{[]string{"http maintenance on shop", "http maintenance on shop_web", "down"}, true, true},
 		{[]string{"http maintenance on shop", "down", "stack rm shop"}, false, false},
 	} {
 		for _, command := range append(step.commands, upOffline) {

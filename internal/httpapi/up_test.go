@@ -152,12 +152,11 @@ func TestNameInAFileIsNoClaim(t *testing.T) {
 	u.run("two", upOffline+" -p app", 0)
 	u.run("two", upOffline, 0, "!another folder")
 
-	// The workspace of the last CI job is gone.
+	// The workspace of the last CI job is gone, so the next job's folder is not known to be another project.
 	if err := os.RemoveAll(filepath.Join(u.root, "two")); err != nil {
 		t.Fatal(err)
 	}
-	u.run("one", upOffline, 1, `If this is the same project, add "--project-name app"`)
-	u.run("one", upOffline+" --yes", 0)
+	u.run("one", upOffline, 0, "Warning", "another folder")
 }
 
 // TestDownAdvice checks that the advice for deleting volumes names no command that removes the folder's default project.

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,10 +33,15 @@ func (c converter) noteEncryptedSecret(key, path string) {
 	case s == nil || s.dataFrom[key] == "":
 	case c.disk.keys != nil:
 		s.dataFrom[key] += decryptedSuffix
-	case !s.cluster.Supported || s.cluster.DataFrom[key] == s.dataFrom[key]:
-	case s.cluster.DataFrom[key] != "" || c.isNewlyUsed(key):
+	case !s.cluster.Supported || s.earlierDataFrom(key) == s.dataFrom[key]:
+	case s.earlierDataFrom(key) != "" || c.isNewlyUsed(key):
 		c.disk.askAboutCiphertext(path)
 	}
+}
+
+// earlierDataFrom returns the source of a secret's data in the last deployment, also after "down".
+func (s *inputs) earlierDataFrom(key string) string {
+	return cmp.Or(s.cluster.DataFrom[key], s.cluster.RemovedDataFrom[key])
 }
 
 // isNewlyUsed reports whether the files use a secret that no service of the cluster has. The cluster has no record of the

@@ -324,12 +324,13 @@ func (d *Discovery) chooseName() error {
 	}
 	vars := silentSubstitution(func() map[string]string { return d.env })
 	vars.semantics = ComposeSemantics
+	hasVariable := strings.Contains(written, "$") // Its value may come from the command.
 	written, err := vars.replace(written)
 	if err != nil {
 		return fmt.Errorf("the top-level name: %w", err)
 	}
 	d.NamedByFolder = written == ""
-	d.NamedByFile = written != "" && len(d.in.Artifacts) == 0
+	d.NamedByFile = written != "" && !hasVariable && len(d.in.Artifacts) == 0
 	written = cmp.Or(written, filepath.Base(d.Dir))
 	if d.Name = loader.NormalizeProjectName(written); d.Name == "" {
 		return fmt.Errorf("cannot derive a project name from %q, which has no ASCII letters or digits: choose a name with --project-name", written)

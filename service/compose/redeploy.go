@@ -9,6 +9,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
@@ -37,6 +38,8 @@ func redeployment(earlier []*Stack, next *Stack, changed []string, running []swa
 			if err := checkSameFiles(was.Services[i], s, running[at]); err != nil {
 				return nil, err
 			}
+			// A restriction that the service runs without is not part of the change, and could cut its network.
+			s.Restrictions = sets.Without(s.Restrictions, was.Services[i].Restrictions)
 			var err error
 			if spec, err = applyDifference(was.Services[i].Spec, s.Spec, spec); err != nil {
 				return nil, err

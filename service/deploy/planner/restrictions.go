@@ -2,7 +2,6 @@ package planner
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/docker/docker/api/types/swarm"
 
@@ -48,8 +47,8 @@ func (p *planner) applyRestrictions(op Operation) {
 // before it is ready, and a broken update would not be reverted.
 func (p *planner) askAboutHealthChecks() {
 	for _, s := range p.stack.Services {
-		test := healthTestOf(s.Spec)
-		if !compose.IsIgnoredHealthTest(test) || slices.Equal(test, healthTestOf(p.result.lastSpec(s.Spec.Name, p.had[s.Spec.Name]))) {
+		had := p.result.lastSpec(s.Spec.Name, p.had[s.Spec.Name])
+		if !compose.IsIgnoredHealthTest(healthTestOf(s.Spec)) || compose.IsIgnoredHealthTest(healthTestOf(had)) {
 			continue
 		}
 		text := fmt.Sprintf(`service %s would run without its health check: begin the list in healthcheck.test with "CMD" or "CMD-SHELL"`, s.Spec.Name)

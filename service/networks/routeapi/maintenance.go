@@ -127,7 +127,7 @@ func StackMaintenance(v *store.View, stack, service string) *api.HTTPMaintenance
 		if s.Maintenance != nil && s.Maintenance.IsForStack {
 			return cmp.Or(kept.Services[service], s.Maintenance)
 		}
-		if s.Spec.Name != service {
+		if s.Spec.Name != service && s.Maintenance == nil {
 			ofStack = nil // The services that exist are more recent than the record.
 		}
 	}

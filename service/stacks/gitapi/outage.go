@@ -8,7 +8,7 @@ import (
 
 // A commit that was refused because a registry did not answer has no fault of its own, so polling tries it again.
 
-// isRetryDue reports whether a commit has waited long enough since a registry outage has refused it. The pause starts at
+// isRetryDue reports whether a commit has waited long enough since it was refused during a registry outage. The pause starts at
 // every, and doubles with each attempt.
 func isRetryDue(last *api.GitDeployment, every time.Duration, now time.Time) bool {
 	return last.AwaitsRegistry() && now.Sub(last.EndedAt) >= min(every<<(last.Outages-1), maxPause)

@@ -35,6 +35,8 @@ func Inputs(c *control.Control, stack string) (api.StackInputs, error) {
 	if hasServices(v, stack) { // The secrets of a stack are removed with its services.
 		inputs.DataFrom = sources.DataFrom
 		inputs.Env = slices.Sorted(maps.Keys(sources.Env))
+	} else {
+		inputs.RemovedDataFrom = sources.DataFrom
 	}
 	return inputs, nil
 }
