@@ -44,8 +44,13 @@ func levelsTrials() []levelsTrial {
 		{
 			name: "plain", condition: "service_started",
 			steps: []composeStep{
-				up, {args: "stop"}, {"start", "start"}, {"restart", "restart"}, down,
-				{"run after down", "run --rm -T web sleep 0"}, down,
+				up,
+				{args: "stop"},
+				{"start", "start"},
+				{"restart", "restart"},
+				down,
+				{"run after down", "run --rm -T web sleep 0"},
+				down,
 			},
 		},
 	}

@@ -82,7 +82,7 @@ const ageKeySecret = "age-key"
 
 // addEncryptedSecret gives the app a secret whose file is encrypted, and makes the key available to the developer and to git.
 func (t *trial) addEncryptedSecret() {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateHybridIdentity()
 	world.Must(err)
 	var file strings.Builder
 	armored := armor.NewWriter(&file)
