@@ -77,7 +77,9 @@ func TestPipeIsBounded(t *testing.T) {
 			t.Fatalf("%d writes of 10 bytes fit into 100 bytes", len(queued))
 		}
 		for range 10 {
-			<-queued
+			if err := <-queued; err != nil {
+				t.Errorf("a write that fits got %v", err)
+			}
 		}
 		_ = r.Close()
 		if err := <-queued; !errors.Is(err, io.ErrClosedPipe) {
