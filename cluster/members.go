@@ -60,10 +60,6 @@ func (r *Raft) AddVoter(ctx context.Context, nodeID string) error {
 // RemoveServer removes a member. The caller must ensure that a quorum remains.
 func (r *Raft) RemoveServer(ctx context.Context, nodeID string) error {
 	return r.change(ctx, func(h *raft.Raft) error {
-		// Raft stops replicating to a removed server. If that replication were paused, the server could miss its own removal.
-		if err := h.Barrier(0).Error(); err != nil {
-			return err
-		}
 		return h.RemoveServer(raft.ServerID(nodeID), 0, 0).Error()
 	})
 }
