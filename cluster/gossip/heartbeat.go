@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -104,7 +105,11 @@ func (g *Gossip) checkHeartbeat(p *peer, sent time.Time) {
 		p.recheckNow() // The probe may be waiting for memberlist to list the node again.
 	}
 	g.suspect(p)
-	helpers := g.pickAlivePeers(indirectChecks, func(o *peer) bool { return o != p })
+	var helpers []netip.AddrPort
+	// A probe of a distant node sends several pings before the first answer can arrive, so one such probe is enough at first.
+	if p.trips.shortest() <= probeTimeout {
+		helpers = g.pickAlivePeers(indirectChecks, func(o *peer) bool { return o != p })
+	}
 	g.mu.Unlock()
 	g.sendNodeID(kindProbe, p.NodeID, helpers)
 }
