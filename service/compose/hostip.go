@@ -3,6 +3,7 @@ package compose
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,7 +24,9 @@ func (c converter) hostIPs(path string, s types.ServiceConfig) (label string, wr
 		same    = true
 		chosen  string // the host IP address of a port that has no published port number yet
 	)
+	defaultIP := c.defaultHostIP(s)
 	for i, p := range ports {
+		p.HostIP = cmp.Or(p.HostIP, defaultIP)
 		addr, err := c.hostIP(path, p)
 		wrong = errors.Join(wrong, err)
 		if addr.IsUnspecified() && !needsAddress(s, p) {
@@ -63,6 +66,20 @@ func (c converter) hostIPs(path string, s types.ServiceConfig) (label string, wr
 		entries = entries.Joined()
 	}
 	return entries.String(), nil
+}
+
+// hostBindingOption is the option of a bridge network that sets the IP address of the ports that name none.
+const hostBindingOption = "com.docker.network.bridge.host_binding_ipv4"
+
+// defaultHostIP returns the IP address to which a network of a service restricts the service's ports, or "".
+func (c converter) defaultHostIP(s types.ServiceConfig) string {
+	for _, key := range slices.Sorted(maps.Keys(networksOf(s))) {
+		// 0.0.0.0 restricts nothing, and does not say that each port is public on purpose.
+		if ip := c.model.Networks[key].DriverOpts[hostBindingOption]; ip != "" && ip != "0.0.0.0" {
+			return ip
+		}
+	}
+	return ""
 }
 
 // needsAddress reports whether a deployment may refuse a port that does not name its IP address: a TCP port of a database,

@@ -24,8 +24,7 @@ var nodeDrivers = []string{"bridge", "macvlan", "ipvlan"}
 // warnOptions warns about driver options that overlay networks ignore. Docker Swarm ignores these options too.
 func (c converter) warnOptions(path string, options map[string]string) {
 	for _, option := range slices.Sorted(maps.Keys(options)) {
-		isConverted := option == hostBindingOption && c.semantics == ComposeSemantics
-		if !slices.Contains(overlayOptions, option) && !isConverted {
+		if !slices.Contains(overlayOptions, option) && option != hostBindingOption {
 			c.warn(path+".driver_opts."+option, "ignored: overlay networks do not support this driver option")
 		}
 	}

@@ -126,20 +126,6 @@ func (r *rewriter) claimAlias(network, alias, service string) (owner string) {
 	return r.linked[key]
 }
 
-// hostBindingOption is the option of a bridge network that sets the IP address of the ports that name none.
-const hostBindingOption = "com.docker.network.bridge.host_binding_ipv4"
-
-// defaultHostIP returns the IP address to which a network of a service restricts the service's ports, or "".
-func (r *rewriter) defaultHostIP(s *types.ServiceConfig) string {
-	for _, key := range slices.Sorted(maps.Keys(s.Networks)) {
-		// 0.0.0.0 restricts nothing, and does not say that each port is public on purpose.
-		if ip := r.out.Networks[key].DriverOpts[hostBindingOption]; ip != "" && ip != "0.0.0.0" {
-			return ip
-		}
-	}
-	return ""
-}
-
 // rewritePorts removes the ports that Docker Compose does not publish, and ports that are listed twice.
 func (r *rewriter) rewritePorts(path string, s *types.ServiceConfig) {
 	if len(s.Ports) == 0 {
@@ -166,9 +152,7 @@ func (r *rewriter) rewritePorts(path string, s *types.ServiceConfig) {
 	}
 	var ports []types.ServicePortConfig
 	seen := map[[4]any]int{} // the index in ports
-	defaultIP := r.defaultHostIP(s)
 	for _, p := range s.Ports {
-		p.HostIP = cmp.Or(p.HostIP, defaultIP)
 		p.Protocol = strings.ToLower(cmp.Or(p.Protocol, "tcp"))
 		key := [4]any{p.HostIP, p.Published, p.Target, p.Protocol}
 		if p.HostIP == "0.0.0.0" || strings.Trim(p.HostIP, "[]") == "::" {

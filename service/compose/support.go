@@ -326,7 +326,8 @@ var Fields = []Field{
 	{"networks", Honored, ""},
 	{"networks.*.attachable", Honored, ""},
 	{"networks.*.driver", Honored, "overlay (the default)"},
-	{"networks.*.driver_opts", Honored, "encrypted and com.docker.network.driver.mtu; other options are ignored with a warning"},
+	{"networks.*.driver_opts", Honored, "encrypted, com.docker.network.driver.mtu and com.docker.network.bridge.host_binding_ipv4; " +
+		"other options are ignored with a warning"},
 	{"networks.*.enable_ipv4", Refused, "swarm networks always have IPv4 enabled"},
 	{"networks.*.enable_ipv6", Honored, "if omitted, the cluster's default applies, which is no IPv6 in new clusters; " +
 		"`true` also enables IPv6 on an existing network"},

@@ -74,8 +74,6 @@ var composeFields = []Field{
 	{"services.*.volumes_from", Honored, "the volumes and bind mounts that the Compose file gives the other service; " +
 		"makes a sidecar unless one of the two is a job; container: is refused"},
 	{"networks.*.driver", Honored, "overlay (the default); bridge is converted to overlay"},
-	{"networks.*.driver_opts", Honored, "encrypted, com.docker.network.driver.mtu and com.docker.network.bridge.host_binding_ipv4; " +
-		"other options are ignored with a warning"},
 	{"networks.*.enable_ipv4", Honored, "false is refused"},
 }
 
