@@ -50,7 +50,12 @@ func TestAwaitChange(t *testing.T) {
 func TestWaitingCommandsDoNotPoll(t *testing.T) {
 	u := newStuckProject(t)
 	u.Chdir(u.root + "/shop")
-	for i, command := range []string{"compose events", "up worker", "env set KEY=new", "service create --no-resolve-image --name job --mode replicated-job app:1"} {
+	for i, command := range []string{
+		"compose events",
+		"up worker",
+		"env set KEY=new",
+		"service create --no-resolve-image --name job --mode replicated-job app:1",
+	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		var waits, readsAfterWait atomic.Int32
 		socket := u.harness.socket + "w" + strconv.Itoa(i)
