@@ -17,7 +17,7 @@ import (
 
 // format is the format identifier at the start of every stream and file. Any change to the frames requires a
 // new identifier. The exception is adding fields at the end of a frameEnd, because readers ignore
-// the fields that they do not know.
+// the fields that they do not know. A replica asks for a new kind of frame with such a field.
 const format = "shoal mirror 1"
 
 // These are the frame types, each with a description of its content. The numeric values are stored on disk
@@ -33,12 +33,14 @@ const (
 	frameFile    // a file's path and size, and whether the file starts empty; followed by hole and data frames
 	frameHole    // the offset and length of a hole in a sparse file
 	frameData    // a list of file extents, whose data follows the frame
-	// at the end of an index: the version, the longest path, and whether the node knows tree.Totals.Sum; at the end of a response:
+	// at the end of an index: the version, the longest path, whether the node knows tree.Totals.Sum, and whether it asks for
+	// frameCompressed; at the end of a response:
 	// the digest of the directory tree, the pause duration, whether the data may be incomplete, and whether the digest is that sum
 	frameEnd
 	frameError // the error that made the sender abort
 	// a path that no longer exists in the new directory tree, and the new name of that file; a frameFile may follow
 	frameRename
+	frameCompressed // a list of file extents, and their data as one block of S2
 )
 
 const (
@@ -159,27 +161,4 @@ func (r *frameReader) next() (byte, error) {
 	}
 	r.Rest = r.body
 	return kind, nil
-}
-
-// blocks reads and verifies the data that follows a frameData frame. The returned bytes are valid until the
-// next call.
-func (r *frameReader) blocks() ([]tree.Extent, []byte, error) {
-	extents := r.Extents()
-	if r.Err != nil {
-		return nil, nil, r.Err
-	}
-	span := tree.Ranges(extents)
-	if len(span) != 1 || span[0].Length > maxData {
-		return nil, nil, fmt.Errorf("data must come in one range of at most %d bytes", maxData)
-	}
-	r.data = slices.Grow(r.data[:0], int(span[0].Length))[:span[0].Length]
-	if err := r.fill(r.data); err != nil {
-		return nil, nil, err
-	}
-	for _, e := range extents {
-		if tree.Sum(r.data[e.Offset-span[0].Offset:][:e.Length]) != e.Hash {
-			return nil, nil, errChecksum
-		}
-	}
-	return extents, r.data, nil
 }

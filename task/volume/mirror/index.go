@@ -21,6 +21,8 @@ type index struct {
 	sum      uint64   // the checksum of the stream that the index was read from or saved to
 	omitted  uint64   // if not 0, the stream has no files, and stands for the files with this fingerprint
 	warnings []string // the warnings of the commit that produced this index; not saved
+	// wantsCompressed asks the sender to compress its response.
+	wantsCompressed bool
 }
 
 const (
@@ -41,7 +43,7 @@ func (x *index) write(out io.Writer, withLocal bool) (uint64, error) {
 			w.indexEntry(f, f.Stamp)
 		}
 	}
-	return w.endIndex(x.version)
+	return w.endIndex(x)
 }
 
 func (w *frameWriter) indexEntry(f *tree.File, stamps ...tree.Stamp) {
@@ -57,8 +59,8 @@ func (w *frameWriter) indexEntry(f *tree.File, stamps ...tree.Stamp) {
 
 // endIndex also names the longest path, and says that tree.Totals.Sum is accepted as a digest. Only senders before
 // api.Version07 read these two fields.
-func (w *frameWriter) endIndex(version string) (uint64, error) {
-	w.frame(frameEnd, appendUints(tree.AppendString(w.body, version), tree.MaxPath, flag(true)))
+func (w *frameWriter) endIndex(x *index) (uint64, error) {
+	w.frame(frameEnd, appendUints(tree.AppendString(w.body, x.version), tree.MaxPath, flag(true), flag(x.wantsCompressed)))
 	return w.sum, w.Flush()
 }
 
@@ -124,6 +126,9 @@ func (r *frameReader) index() (index, error) {
 		return index{}, err
 	}
 	x.version = r.String("the version's length", maxVersion)
+	r.optionalFlag() // the longest path
+	r.optionalFlag() // tree.Totals.Sum
+	x.wantsCompressed = r.optionalFlag()
 	x.sum = r.sum
 	if r.Err != nil {
 		return index{}, r.Err

@@ -100,11 +100,11 @@ func (r *Replica) appendToIndex(x index, edits []indexEdit, version string) erro
 			w.indexEntry(e.file, e.file.Stamp, e.local)
 		}
 	}
-	x.sum, err = w.endIndex(version)
+	x.version = version
+	x.sum, err = w.endIndex(&x)
 	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
-	x.version = version
 	r.setIndex(x)
 	return nil
 }

@@ -30,12 +30,16 @@ func (r *Replica) WriteIndex(ctx context.Context, w io.Writer, senderHas uint64)
 			return err
 		}
 	}
+	// Without a version, the data goes straight into the tree, and the caller guards the disk by the length of the stream.
+	offer := index{wantsCompressed: r.index.version != ""}
 	var err error
 	if senderHas == fingerprint(&r.index.files) {
+		offer.omitted = senderHas
 		r.offered = senderHas
-		_, err = (&index{omitted: senderHas}).write(w, false)
+		_, err = offer.write(w, false)
 	} else {
-		r.offered, err = (&index{files: r.index.files}).write(w, false)
+		offer.files = r.index.files
+		r.offered, err = offer.write(w, false)
 	}
 	return err
 }

@@ -48,6 +48,10 @@ type SendOptions struct {
 func Send(ctx context.Context, w io.Writer, index io.Reader, dir string, o SendOptions) (Stats, error) {
 	known, err := readIndex(index)
 	s := sender{w: newFrameWriter(w, cmp.Or(known.omitted, known.sum)), progress: o.Progress}
+	s.writeBlocks = s.w.blocks
+	if known.wantsCompressed {
+		s.writeBlocks = s.w.compressedBlocks
+	}
 	if err != nil {
 		err = fmt.Errorf("read the index of the copy: %w", err)
 	} else {
@@ -66,6 +70,8 @@ type sender struct {
 	blocks   blockReader
 	stats    Stats
 	progress func(int64)
+	// writeBlocks writes data in the form that the replica has asked for.
+	writeBlocks func([]tree.Extent, []byte) error
 }
 
 // capture takes a snapshot of dir, and sends the file content that the replica does not have.
@@ -152,8 +158,7 @@ func (s *sender) store(ctx context.Context, c *tree.Content) ([]tree.Extent, err
 		}
 	}
 	return s.blocks.read(ctx, c, func(extents []tree.Extent, data []byte) error {
-		s.w.frame(frameData, tree.AppendExtents(s.w.body, extents))
-		_, err := s.w.Write(data)
+		err := s.writeBlocks(extents, data)
 		if s.stats.Sent += int64(len(data)); s.progress != nil {
 			s.progress(s.stats.Sent)
 		}

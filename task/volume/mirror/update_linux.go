@@ -174,8 +174,8 @@ func (u *update) readFile(ctx context.Context, r *frameReader, w *fileWriter) (k
 			if err == nil {
 				err = w.punch(hole)
 			}
-		case kind == frameData:
-			added, err = u.readData(r, w, added, size)
+		case kind == frameData || kind == frameCompressed:
+			added, err = u.readData(r, kind, w, added, size)
 		default:
 			untouched := tree.Subtract(tree.Subtract([]tree.Range{{Length: size}}, tree.Ranges(holes)), tree.Ranges(added))
 			u.written[path] = tree.Merge(tree.Within(kept, untouched), added)
@@ -185,8 +185,8 @@ func (u *update) readFile(ctx context.Context, r *frameReader, w *fileWriter) (k
 	return 0, fmt.Errorf("at %q: %w", path, err)
 }
 
-func (u *update) readData(r *frameReader, w *fileWriter, added []tree.Extent, size int64) ([]tree.Extent, error) {
-	extents, data, err := r.blocks()
+func (u *update) readData(r *frameReader, kind byte, w *fileWriter, added []tree.Extent, size int64) ([]tree.Extent, error) {
+	extents, data, err := r.blocks(kind)
 	if err != nil {
 		return nil, err
 	}
