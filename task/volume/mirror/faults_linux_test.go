@@ -115,6 +115,11 @@ func TestHostileAnswers(t *testing.T) {
 		{"is missing", entry(tree.Entry{Path: "link", Kind: tree.Regular})},
 		{"not in a file", func(w *frameWriter) { file("y", 1)(w); w.frame(frameHole, appendUints(nil, 1<<40, 1)) }},
 		{"number of extents", func(w *frameWriter) { file("y", 1)(w); w.frame(frameData, appendUints(nil, 1<<40)) }},
+		{"does not have the 5 bytes", func(w *frameWriter) {
+			file("y", 1)(w)
+			claimsGigabyte := appendUints(tree.AppendExtents(nil, []tree.Extent{{Range: tree.Range{Length: 5}}}), 1<<30)
+			w.frame(frameCompressed, claimsGigabyte)
+		}},
 	} {
 		for _, hasVersion := range []bool{true, false} {
 			p := newPair(t, t.TempDir(), base+"/copy")
