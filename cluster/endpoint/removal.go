@@ -39,6 +39,8 @@ type RemovalProgress struct {
 	// Number is the removal's place among the stack's deployments. A later deployment ends the removal.
 	Number  uint64          `json:",omitempty"`
 	Objects []RemovedObject `json:",omitempty"`
+	// Advice says what would help the services whose tasks were killed at the end of their grace period.
+	Advice []string `json:",omitempty"`
 	// WasFollowed reports that the stack is no longer deployed from git. BranchPreviews are its previews, which stay.
 	WasFollowed    bool     `json:",omitempty"`
 	BranchPreviews []string `json:",omitempty"`

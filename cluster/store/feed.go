@@ -17,6 +17,8 @@ type Dirty struct {
 	// Old is the object as it was at the last call to Take, or nil if it did not exist then. The object's
 	// current state is in the store's read-only snapshot (View), unless the object was deleted.
 	Old api.Object
+	// Last is the object as it was before its latest change. So it is the final state of a deleted object.
+	Last api.Object
 }
 
 // Feed collects the objects that have changed in the store. It is a set rather than a queue, so it holds each
@@ -27,7 +29,7 @@ type Feed struct {
 
 	mu    sync.Mutex
 	dirty []Dirty // dirty is ordered by each object's first change, which is the fastest order for looking the objects up.
-	has   map[key]struct{}
+	has   map[key]int // positions in dirty
 	all   bool
 	ready notify.Chan
 }
@@ -35,7 +37,7 @@ type Feed struct {
 // Watch returns a feed of changes to objects of the given kinds. The first call to Take reports that
 // everything has changed, so that the reader starts from a full View. The caller must close the feed.
 func (s *Store) Watch(kinds ...api.Kind) *Feed {
-	f := &Feed{store: s, kinds: map[api.Kind]bool{}, has: map[key]struct{}{}, all: true, ready: notify.NewChan()}
+	f := &Feed{store: s, kinds: map[api.Kind]bool{}, has: map[key]int{}, all: true, ready: notify.NewChan()}
 	for _, k := range kinds {
 		f.kinds[k] = true
 	}
@@ -62,7 +64,7 @@ func (f *Feed) Take() (dirty []Dirty, all bool) {
 	dirty, f.dirty = f.dirty, nil
 	all, f.all = f.all, false
 	if len(f.has) > manyDirty {
-		f.has = map[key]struct{}{}
+		f.has = map[key]int{}
 	}
 	clear(f.has)
 	select {
@@ -112,8 +114,11 @@ func (s *Store) notify(kind api.Kind, id string, old api.Object) {
 		}
 		f.mu.Lock()
 		k := key{kind, id}
-		if _, ok := f.has[k]; !ok {
-			f.has[k], f.dirty = struct{}{}, append(f.dirty, Dirty{Kind: kind, ID: id, Old: old})
+		if i, ok := f.has[k]; ok {
+			f.dirty[i].Last = old
+		} else {
+			f.has[k] = len(f.dirty)
+			f.dirty = append(f.dirty, Dirty{Kind: kind, ID: id, Old: old, Last: old})
 		}
 		f.ready.Notify()
 		f.mu.Unlock()

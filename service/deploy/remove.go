@@ -36,12 +36,19 @@ type Removal struct {
 func (d Deployer) Remove(ctx context.Context, stack string, what Removal) error {
 	request := endpoint.Removal{Services: what.Services, KeepsReleases: what.KeepsReleases, OnlyBegins: what.Before != nil}
 	isFound := len(what.Services) > 0
+	advised := map[string]bool{}
 	for {
 		progress, err := d.continueRemoval(ctx, stack, request)
 		if err != nil {
 			return err
 		}
 		d.showRemoval(stack, request, progress)
+		for _, advice := range progress.Advice {
+			if !advised[advice] {
+				advised[advice] = true
+				d.warn(advice)
+			}
+		}
 		isFound = isFound || len(progress.Objects) > 0 || progress.WasFollowed || progress.WasPreview || progress.WasDown
 		request.Number, request.Phase = progress.Number, progress.Phase
 		hasEnded := progress.Phase == endpoint.RemovalDone || progress.Phase == endpoint.RemovalStopping && !what.AwaitsTasks

@@ -36,11 +36,16 @@ func slowStopWarnings(s swarm.Service, tasks []api.TaskWithReason) []string {
 	if cause == "" {
 		return nil
 	}
+	return []string{SlowStopAdvice(&s.Spec, cause)}
+}
+
+// SlowStopAdvice returns the warning for a service whose task has a note with api.ReasonStopTimeout. cause is the note's text.
+func SlowStopAdvice(spec *swarm.ServiceSpec, cause string) string {
 	advice := "raise stop_grace_period, or set the stop_signal that the program handles"
-	if hasInit := s.Spec.TaskTemplate.ContainerSpec.Init; hasInit == nil || !*hasInit {
+	if hasInit := spec.TaskTemplate.ContainerSpec.Init; hasInit == nil || !*hasInit {
 		advice = `set "init: true" (--init) if the program has no signal handler, or raise stop_grace_period if it needs longer`
 	}
-	return []string{fmt.Sprintf("service %s: %s: %s", s.Spec.Name, cause, advice)}
+	return fmt.Sprintf("service %s: %s: %s", spec.Name, cause, advice)
 }
 
 // stopsAlike reports whether two containers have the same settings for stopping.

@@ -70,18 +70,24 @@ func (r *removal) run(ctx context.Context) (err error) {
 	}
 	feed := r.c.Watch(api.KindTask, api.KindNode, api.KindDeployment)
 	defer feed.Close()
+	before, _, _ := feed.TakeView()
 	for {
 		if r.progress.Phase, err = r.step(ctx); err != nil {
 			return err
 		}
+		after, changes, _ := feed.TakeView()
+		r.progress.Advice = append(r.progress.Advice, adviceOnKills(before, after, changes, r.stack)...)
+		before = after
 		if r.progress.Phase != r.Phase || len(r.progress.Objects) > 0 || r.c.Now().Sub(r.began) >= answerWithin {
 			return nil
+		}
+		if len(changes) > 0 {
+			continue // The step may have read an earlier state.
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-feed.Ready():
-			feed.Take()
 		case <-time.After(time.Second): // The time that a task has to exit may be over.
 		}
 	}
