@@ -19,7 +19,6 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
@@ -176,29 +175,30 @@ func stopSchedule(ctx context.Context, cli *command.CLI, in command.Input) error
 	return err
 }
 
-// progressEvery is how often the bytes of a step are printed.
-const progressEvery = 5 * time.Second
+const (
+	// stepEvery is how often the current step is read. The cluster state has only the end of the work.
+	stepEvery = time.Second
+	// progressEvery is how often the bytes of a step are printed.
+	progressEvery = 5 * time.Second
+)
 
 // watchProgress prints the steps of a backup or a restore until look reports its end. It outlasts a change of leaders.
 func watchProgress(ctx context.Context, cli *command.CLI, continues string, look func() (_ api.Progress, isDone bool, _ error)) error {
 	var shown api.Progress
 	var shownAt time.Time
-	for answered, delay := time.Now(), 10*time.Millisecond; ; delay = min(delay+delay/32, command.PollEvery) {
+	for changes := cli.Cluster().Changes(); ; {
 		p, isDone, err := look()
 		switch {
-		case err != nil && ctx.Err() == nil && time.Since(answered) > command.UnreachableFor:
+		case err != nil && ctx.Err() == nil && changes.Failed() > command.UnreachableFor:
 			return fmt.Errorf("%w\n%s", err, continues)
 		case err != nil:
 		case isDone:
 			return nil
-		default:
-			answered = time.Now()
-			if p.Step != "" && (p.Step != shown.Step || p != shown && time.Since(shownAt) >= progressEvery) {
-				shown, shownAt = p, time.Now()
-				fmt.Fprintln(cli.Err, describeProgress(p))
-			}
+		case p.Step != "" && (p.Step != shown.Step || p != shown && time.Since(shownAt) >= progressEvery):
+			shown, shownAt = p, time.Now()
+			_, _ = fmt.Fprintln(cli.Err, describeProgress(p))
 		}
-		if !notify.Sleep(ctx, delay) {
+		if !changes.WaitUntil(ctx, time.Now().Add(stepEvery)) {
 			return command.ExitError{Code: command.ExitFailed, Msg: continues}
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
-	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
@@ -101,6 +100,7 @@ func (d *deployment) askForPreview(ctx context.Context) (api.StackPreview, error
 	p := d.asPreview
 	req := api.StackPreviewRequest{Of: p.of, Name: p.name, TTL: p.ttl, Volumes: p.volumes, WithData: p.withData, Allow: p.allowed}
 	giveUp := time.Now().Add(removalPatience)
+	changes := d.cluster.Changes()
 	for told := false; ; told = true {
 		made, err := d.cluster.BeginStackPreview(ctx, req)
 		if err != nil {
@@ -115,7 +115,7 @@ func (d *deployment) askForPreview(ctx context.Context) (api.StackPreview, error
 		if !told {
 			d.emit(events.Notice("Waiting until the earlier preview " + made.Stack + " is removed"))
 		}
-		if !notify.Sleep(ctx, 2*time.Second) {
+		if !changes.WaitUntil(ctx, giveUp) {
 			return made, ctx.Err()
 		}
 	}
