@@ -95,7 +95,7 @@ func (r rsync) copy(ctx context.Context, dir string, encrypted bool) (time.Durat
 		return 0, err
 	}
 	served := make(chan error, 1)
-	go func() { served <- r.serveOnce(listener, server) }()
+	go func() { served <- serveOnce(r.to, listener, server) }()
 	if err = client.Wait(); err != nil {
 		err = fmt.Errorf("%s: %w\n%s", strings.Join(send, " "), err, &said)
 		cancel()
@@ -115,7 +115,7 @@ func (r rsync) copy(ctx context.Context, dir string, encrypted bool) (time.Durat
 
 // serveOnce passes a single connection to a server process, as inetd does. The server therefore exits when
 // the copy is done, and its CPU time can be measured.
-func (r rsync) serveOnce(listener net.Listener, server *exec.Cmd) error {
+func serveOnce(h *testbed.Host, listener net.Listener, server *exec.Cmd) error {
 	conn, err := listener.Accept()
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (r rsync) serveOnce(listener net.Listener, server *exec.Cmd) error {
 		return err
 	}
 	server.Stdin, server.Stdout = socket, socket
-	err = r.to.StartOn(server)
+	err = h.StartOn(server)
 	_ = socket.Close()
 	if err == nil {
 		// sshd always exits with an error when its client disconnects. The client's result shows whether the
