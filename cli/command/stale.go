@@ -8,6 +8,7 @@ import (
 	dockerclient "github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
@@ -36,6 +37,7 @@ func (c *CLI) newDockerClient(opts []dockerclient.Opt) (*dockerclient.Client, er
 		if pool, ok := bare.(*http.Transport); ok {
 			pool.MaxIdleConns, pool.MaxIdleConnsPerHost = keptConnections, keptConnections
 		}
+		bulk.WidenConnections(bare)
 		return dockerclient.WithHTTPClient(shared)(conn)
 	}
 	conn, err := dockerclient.NewClientWithOpts(append(opts, share)...)

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
 )
 
@@ -58,7 +59,10 @@ func runServer(ctx context.Context, l net.Listener, srv *http.Server, log *zap.L
 	defer cancel()
 	srv.ReadHeaderTimeout = headerTime
 	srv.BaseContext = func(net.Listener) context.Context { return base }
-	srv.ConnContext = identify
+	srv.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
+		bulk.Widen(conn)
+		return identify(ctx, conn)
+	}
 	srv.ErrorLog = zap.NewStdLog(log.Named("http"))
 	stopped := make(chan error, 1)
 	go func() { stopped <- srv.Serve(l) }()

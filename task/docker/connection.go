@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/task/breaker"
 )
@@ -126,6 +127,7 @@ func (cn *Connection) newClient(version string) (*client.Client, error) {
 	share := func(c *client.Client) error {
 		used = c.HTTPClient()
 		original = used.Transport
+		bulk.WidenConnections(original)
 		return client.WithHTTPClient(used)(c)
 	}
 	c, err := client.NewClientWithOpts(client.WithTLSClientConfigFromEnv(), client.WithHost(cn.host), client.WithVersion(version), share)

@@ -2,6 +2,7 @@ package filecopy
 
 import (
 	"archive/tar"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -10,6 +11,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"time"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 )
 
 // Options apply to Pack and Extract.
@@ -94,7 +97,12 @@ func packEntry(out *tar.Writer, h *tar.Header, file string) error {
 	if err := out.WriteHeader(h); err != nil {
 		return err
 	}
-	if _, err := io.CopyN(out, content, h.Size); err != nil {
+	rest := &io.LimitedReader{R: content, N: h.Size}
+	err = bulk.Copy(out, rest)
+	if err == nil && rest.N > 0 {
+		err = errors.New("the file has become shorter")
+	}
+	if err != nil {
 		return fmt.Errorf("copy %s: %w", file, err)
 	}
 	return out.Flush()

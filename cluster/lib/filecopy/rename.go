@@ -5,6 +5,7 @@ import (
 	"io"
 	"path"
 
+	"github.com/shoal-cluster/shoal/cluster/lib/bulk"
 	"github.com/shoal-cluster/shoal/cluster/lib/untar"
 )
 
@@ -13,6 +14,7 @@ import (
 func Rename(to io.Writer, from io.Reader, oldName, newName string, keep func(*tar.Header) (bool, error)) error {
 	in := untar.NewReader(from, untar.Rules{Top: oldName, AllowsMissingParents: true})
 	out := tar.NewWriter(to)
+	buffer := make([]byte, bulk.BlockSize)
 	err := in.Each(func(old *tar.Header) error {
 		h := &tar.Header{
 			Typeflag: old.Typeflag, Name: path.Join(newName, old.Name), Linkname: old.Linkname, Size: old.Size,
@@ -32,7 +34,7 @@ func Rename(to io.Writer, from io.Reader, oldName, newName string, keep func(*ta
 		if err := out.WriteHeader(h); err != nil {
 			return err
 		}
-		_, err := io.Copy(out, in)
+		_, err := io.CopyBuffer(out, in, buffer)
 		return err
 	})
 	if err != nil {
