@@ -28,7 +28,7 @@ type Feed struct {
 	kinds map[api.Kind]bool
 
 	mu    sync.Mutex
-	dirty []Dirty // dirty is ordered by each object's first change, which is the fastest order for looking the objects up.
+	dirty []Dirty     // dirty is ordered by each object's first change, which is the fastest order for looking the objects up.
 	has   map[key]int // positions in dirty
 	all   bool
 	ready notify.Chan

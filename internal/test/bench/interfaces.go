@@ -84,7 +84,9 @@ func interfaces(ctx context.Context, l *lab) error {
 	return errors.Join(table.Flush(), l.shoal.Run(ctx, localScript(dir, "shoal down")...).Err())
 }
 
-func localScript(dir, script string) []string { return []string{"env", "--chdir", dir, "sh", "-ec", script} }
+func localScript(dir, script string) []string {
+	return []string{"env", "--chdir", dir, "sh", "-ec", script}
+}
 
 func (l *lab) deploySized(ctx context.Context, dir string, size int) error {
 	var services, volumes strings.Builder

@@ -43,7 +43,9 @@ func (l *lab) withSSHLogin(ctx context.Context, run func(sshLogin) error) (err e
 	if err := l.shoal.Run(ctx, "sh", "-ec", share, sshDir, l.shoal.ShoalBinary()).Err(); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, l.shoal.Run(ctx, "umount", sshDir+"/shoal", sshDir+"/shoal.sock").Err()) }()
+	defer func() {
+		err = errors.Join(err, l.shoal.Run(ctx, "umount", sshDir+"/shoal", sshDir+"/shoal.sock").Err())
+	}()
 	listener, err := l.shoal.Listen("tcp", l.shoal.IP.String()+":0")
 	if err != nil {
 		return err

@@ -48,7 +48,9 @@ func TestAdviceOnKillsSeesDeletedTasks(t *testing.T) {
 	exit("blog_slow", killed)
 	exit("shop_quick")
 	for id := range stackOf {
-		update(func(tx *store.Tx) error { return errors.Join(tx.Delete(api.KindTask, id), tx.Delete(api.KindRevision, id)) })
+		update(func(tx *store.Tx) error {
+			return errors.Join(tx.Delete(api.KindTask, id), tx.Delete(api.KindRevision, id))
+		})
 	}
 	after, changes, _ := feed.TakeView()
 	want := []string{`service shop_slow: killed: set "init: true" (--init) if the program has no signal handler, ` +
