@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
@@ -14,6 +15,8 @@ type Receiver struct {
 	Open []Alert `json:",omitempty"`
 	// History holds the last alerts that were reported to this alert receiver, oldest first.
 	History []AlertRecord `json:",omitempty"`
+	// Announced has the IDs of the recent successful deployments that have been reported to this alert receiver.
+	Announced []string `json:",omitempty"`
 	// Queue holds the messages that the receiver has not accepted yet, oldest first. QueuedAt is when the
 	// last message was queued. A heartbeat receiver has no queue, and its QueuedAt is written before each
 	// ping to prove that the cluster has a quorum.
@@ -44,6 +47,23 @@ type ReceiverSpec struct {
 	Title string `json:",omitempty"`
 	// Every is the interval between the pings of a heartbeat receiver.
 	Every time.Duration `json:",omitempty"`
+	ReceiverLimits
+}
+
+// ReceiverLimits selects the alerts that a receiver gets. In both lists, * matches any text.
+type ReceiverLimits struct {
+	// Stacks limits the receiver to alerts about these stacks. It then gets none about nodes or the whole cluster.
+	Stacks []string `json:",omitempty"`
+	// Kinds lists kinds of alerts. The default is all problems, but no successful deployments.
+	Kinds []string `json:",omitempty"`
+}
+
+// HasLimits reports whether the receiver differs from the default, which gets all problems and nothing else.
+func (l ReceiverLimits) HasLimits() bool { return len(l.Stacks)+len(l.Kinds) > 0 }
+
+// GetsAllProblems reports whether the limits leave out no problem.
+func (l ReceiverLimits) GetsAllProblems() bool {
+	return len(l.Stacks) == 0 && (len(l.Kinds) == 0 || slices.Contains(l.Kinds, "*"))
 }
 
 // ReceiverType is the protocol or service through which an alert receiver is notified.
@@ -83,6 +103,7 @@ type ReceiverSummary struct {
 	// still get the alert messages.
 	Partial bool          `json:",omitempty"`
 	Every   time.Duration `json:",omitempty"` // the ping interval of a heartbeat receiver
+	ReceiverLimits
 }
 
 // Alert describes one problem in the cluster.
@@ -99,6 +120,22 @@ type Alert struct {
 	Since    time.Time
 }
 
+// Deployed describes a successful deployment.
+type Deployed struct {
+	ID, Stack string
+	Release   uint64
+	At        time.Time
+	Who       string `json:",omitempty"` // the user or token that has deployed
+	// RollbackTo is the number of the release that a rollback has returned to.
+	RollbackTo uint64 `json:",omitempty"`
+	Commit     string `json:",omitempty"`
+	IsModified bool   `json:",omitempty"` // the checkout had uncommitted changes
+	// Author and Subject describe the commit of a stack that the cluster deploys from git.
+	Author  string   `json:",omitempty"`
+	Subject string   `json:",omitempty"`
+	URLs    []string `json:",omitempty"` // the first URLs of the stack's routes
+}
+
 // AlertMessage tells a receiver which alerts have started firing or were resolved. It is also the request
 // body of a webhook.
 type AlertMessage struct {
@@ -107,6 +144,9 @@ type AlertMessage struct {
 	At       time.Time
 	Firing   []Alert `json:",omitempty"`
 	Resolved []Alert `json:",omitempty"`
+	// Deployed lists successful deployments, and MoreDeployed counts those that are omitted.
+	Deployed     []Deployed `json:",omitempty"`
+	MoreDeployed int        `json:",omitempty"`
 	// MoreFiring and MoreResolved count the alerts that are omitted from Firing and Resolved. Lost counts the
 	// earlier messages that were dropped while the receiver was not accepting messages.
 	MoreFiring   int  `json:",omitempty"`
@@ -130,8 +170,8 @@ type AlertList struct {
 	Firing []Alert `json:",omitempty"`
 	// Past has the resolved alerts, newest first.
 	Past []AlertRecord `json:",omitempty"`
-	// Recorded is true if the cluster stores the history of alerts, which requires an alert receiver. Otherwise, the
-	// history is only in the leader's memory.
+	// Recorded is true if the cluster stores the history of alerts, which requires a receiver of all problems.
+	// Otherwise, the history is only in the leader's memory.
 	Recorded bool `json:",omitempty"`
 }
 

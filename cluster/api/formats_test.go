@@ -74,7 +74,7 @@ func TestFormats(t *testing.T) {
 		"git-change": new(GitChange), "git-plan": new(GitPlan),
 		"git-status": new(GitStatus), "hook-summary": new(HookSummary), "hook-result": new(HookResult), "hook-words": []HookState{HookAccepted, HookSucceeded, HookFailed, HookTimedOut},
 		"receiver-request": new(ReceiverRequest), "receiver-summary": new(ReceiverSummary),
-		"receiver-rotation": new(ReceiverRotation), "alert-list": new(AlertList),
+		"receiver-rotation": new(ReceiverRotation), "alert-list": new(AlertList), "log-entry": new(LogEntry),
 		"volume-status": new(VolumeStatus), "volume-move": new(VolumeMove), "volume-change": new(VolumeChange), "backup-request": new(BackupRequest), "started": new(Started),
 		"client-cert-request": new(ClientCertRequest), "client-cert": new(ClientCert), "explanation": new(Explanation),
 		"revision-summary": new(RevisionSummary), "preview-request": new(PreviewRequest), "preview": new(Preview),

@@ -126,6 +126,7 @@ type GitDeployment struct {
 	Given     uint64
 	Commit    string
 	Subject   string `json:",omitempty"` // Subject is the first line of the commit message.
+	Author    string `json:",omitempty"` // Author is the name of the commit's author.
 	State     GitState
 	StartedAt time.Time
 	EndedAt   time.Time `json:",omitzero"`
@@ -243,6 +244,7 @@ type GitFetch struct {
 type GitCommit struct {
 	Hash    string
 	Subject string // Subject is set only if the commit's files were fetched.
+	Author  string `json:",omitempty"` // Author is the name of the commit's author. It is set together with Subject.
 	HostKey string
 	// Refused is the reason why the commit can never be deployed, for example that it is too large. If it is
 	// set, the commit's files were not written.

@@ -25,6 +25,8 @@ type LogQuery struct {
 	PerTask bool `json:",omitempty"`
 	// Inspectable tells the leader that a client will inspect the tasks in the answer, although they may have been removed.
 	Inspectable bool `json:",omitempty"`
+	// Access asks the leader to relay the node's access log instead of querying its log store.
+	Access *AccessOptions `json:",omitempty"`
 }
 
 // LogIndex is the start of a node's answer to a LogQuery. The lines that follow refer to Tasks by position.
@@ -54,8 +56,9 @@ type LoggedTask struct {
 const (
 	LogStdout = "stdout"
 	LogStderr = "stderr"
-	LogGap    = "gap"   // The text says which lines are missing, and why.
-	LogError  = "error" // The text says why the response ends early.
+	LogAccess = "access" // The line is a request from the access log of the reverse proxy.
+	LogGap    = "gap"    // The text says which lines are missing, and why.
+	LogError  = "error"  // The text says why the response ends early.
 )
 
 // LogLine is a line of a task's output, or a message about the log.
@@ -67,6 +70,14 @@ type LogLine struct {
 	Node    string    `json:",omitempty"` // the node's hostname, or its ID if the node was removed
 	Stream  string
 	Text    string // without the final line break
+}
+
+// LogEntry is a line in the response to a search of the logs.
+type LogEntry struct {
+	LogLine
+	// Request is set for LogAccess. Time is then the end of the request, and the line's task is the one that got the request,
+	// as far as it is still known.
+	Request *LoggedRequest `json:",omitempty"`
 }
 
 // These limit the end of a failed task's output, which the cluster state keeps in case the task's node is lost.

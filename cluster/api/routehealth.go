@@ -97,7 +97,13 @@ type RouteTraffic struct {
 }
 
 // Responses counts the responses of the last minute, and of its last few seconds.
-type Responses struct{ Minute, Latest ResponseCounts }
+type Responses struct {
+	Minute, Latest ResponseCounts
+	// SinceError is the time since the last error. It is 0 if Minute has no errors, or if the node does not report it.
+	SinceError time.Duration `json:",omitempty"`
+	// SinceOutage is the time since a success has ended a series of errors. It is 0 if there was an error afterwards.
+	SinceOutage time.Duration `json:",omitempty"`
+}
 
 // ResponseCounts counts HTTP responses.
 type ResponseCounts struct {

@@ -205,6 +205,8 @@ type AccessOptions struct {
 	// empty value selects all requests.
 	Since string
 	Tail  string // Tail is "all" or a number of entries.
+	// Query replaces Service. Each entry in the JSON format then also has the ID of its service.
+	Query *RequestQuery `json:",omitempty"`
 }
 
 // These are the access log formats: the common and combined formats used by web servers, and a JSON format

@@ -48,4 +48,15 @@ type LogsParams struct {
 	Until string `query:"until"`
 	// Follow keeps the response open for new lines.
 	Follow bool `query:"follow"`
+	// Access returns the HTTP requests to the selected services instead of their output. The parameters below need it.
+	// Without it, a Grep that is a request's ID returns that request in addition to the output.
+	Access bool `query:"access"`
+	// Statuses are status codes such as 404, or classes such as 5xx.
+	Statuses []string `query:"status"`
+	// Path is the start of the requests' paths.
+	Path string `query:"path"`
+	// MinDuration is a duration such as 500ms.
+	MinDuration string `query:"minDuration"`
+	// Slowest is the number of the slowest requests to return from each node. It cannot be combined with Tail or Follow.
+	Slowest string `query:"slowest"`
 }
