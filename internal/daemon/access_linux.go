@@ -35,20 +35,20 @@ func accessLog(dir, node string) remote.AccessLog {
 		if err != nil {
 			return err
 		}
+		q := router.AccessQuery{RequestQuery: api.RequestQuery{Services: []string{o.Service}}, Since: since, Tail: tail, Follow: o.Follow}
+		if o.Query != nil {
+			q.RequestQuery, line = *o.Query, withService
+		}
 		if _, err := w.Write(nil); err != nil { // start the response now, because the first logged request may take long to arrive
 			return err
 		}
 		buf := bufio.NewWriterSize(w, 64<<10)
 		out := stdcopy.NewStdWriter(buf, stdcopy.Stdout)
-		for e, err := range router.ReadAccess(ctx, dir, o.Service, time.Time{}, tail, o.Follow) {
+		for e, err := range router.ReadAccess(ctx, dir, q) {
 			if err != nil {
 				return errors.Join(fmt.Errorf("read the access log: %w", err), buf.Flush())
 			}
-			ended := e.Time.Add(time.Duration(e.Seconds * float64(time.Second)))
-			if ended.Before(since) {
-				continue
-			}
-			_, err := io.WriteString(out, ended.UTC().Format(endedFormat)+" "+line(&e)+"\n")
+			_, err := io.WriteString(out, e.Ended().UTC().Format(endedFormat)+" "+line(&e)+"\n")
 			if err == nil && o.Follow {
 				err = buf.Flush()
 			}
@@ -76,6 +76,12 @@ func accessLine(format, node string) (func(*router.Entry) string, error) {
 		}, err
 	}
 	return nil, fmt.Errorf("this node does not support the access log format %q; upgrade it", format)
+}
+
+// withService formats an entry as JSON that also has the ID of its service.
+func withService(e *router.Entry) string {
+	text := e.JSON()
+	return text[:len(text)-1] + `,"service":` + strconv.Quote(e.Service) + "}"
 }
 
 func accessRange(o api.AccessOptions) (since time.Time, tail int, err error) {

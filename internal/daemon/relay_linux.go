@@ -39,11 +39,7 @@ func (n *node) StoredLogs(ctx context.Context, nodeID string, q api.LogQuery) (i
 	if m.manager.Leading() || m.manager.hasLostQuorum() {
 		return remote.StoredLogs(ctx, m.manager.sessions, nodeID, q)
 	}
-	raw, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
-	return m.streamFromLeader(ctx, http.MethodPost, endpoint.NodeLogs.PathTo(nodeID), bytes.NewReader(raw))
+	return m.queryThroughLeader(ctx, nodeID, q)
 }
 
 // AccessLog reads the log of HTTP requests that a node's built-in reverse proxy routed to a service.
@@ -52,7 +48,18 @@ func (n *node) AccessLog(ctx context.Context, nodeID string, o api.AccessOptions
 	if m == nil || m.manager == nil {
 		return nil, errNotIn
 	}
-	return remote.Access(ctx, m.manager.sessions, nodeID, o)
+	if m.manager.Leading() || m.manager.hasLostQuorum() {
+		return remote.Access(ctx, m.manager.sessions, nodeID, o)
+	}
+	return m.queryThroughLeader(ctx, nodeID, api.LogQuery{Access: &o})
+}
+
+func (m *member) queryThroughLeader(ctx context.Context, nodeID string, q api.LogQuery) (io.ReadCloser, error) {
+	raw, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	return m.streamFromLeader(ctx, http.MethodPost, endpoint.NodeLogs.PathTo(nodeID), bytes.NewReader(raw))
 }
 
 // streamFromLeader sends an API request to the leader, and returns the body of the response.

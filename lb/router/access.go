@@ -3,6 +3,7 @@ package router
 import (
 	"errors"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,9 +29,17 @@ type accessLog struct {
 	queue chan *logged
 }
 
+// logged is a log entry on its way to the disk. It is allocated when its request arrives.
 type logged struct {
-	service string
 	Entry
+	id requestID
+}
+
+// newLogged gives a request its ID, and returns its future log entry.
+func newLogged(r *http.Request) *logged {
+	l := new(logged)
+	l.ID = l.id.assign(r.Header)
+	return l
 }
 
 func newAccessLog(dir string) *accessLog {
@@ -38,11 +47,13 @@ func newAccessLog(dir string) *accessLog {
 }
 
 func (l *accessLog) add(x *exchange, took time.Duration) {
-	select {
-	case l.queue <- &logged{x.target.Service, Entry{
+	x.entry.Entry = Entry{
+		ID: x.entry.ID, Service: x.target.Service,
 		Time: x.start, Client: x.client.text, User: x.user, Method: x.r.Method, Host: x.r.Host, Path: x.uri, Protocol: x.r.Proto,
 		Status: x.status, Bytes: x.bytes, Seconds: took.Seconds(), Task: x.task, Route: x.target.Name, Referer: x.referer, UserAgent: x.agent, Problem: x.problem,
-	}}:
+	}
+	select {
+	case l.queue <- x.entry:
 	default:
 	}
 }
@@ -62,7 +73,7 @@ func (l *accessLog) run(done <-chan struct{}, complain func(string, ...any)) {
 		case <-sweep.C:
 			l.sweep()
 		case first := <-l.queue:
-			lines[first.service] = append(first.appendJSON(lines[first.service]), '\n')
+			lines[first.Service] = append(first.appendJSON(lines[first.Service]), '\n')
 			select { // Collect further entries, so that they share a write.
 			case <-done:
 			case <-time.After(accessEvery):
@@ -70,7 +81,7 @@ func (l *accessLog) run(done <-chan struct{}, complain func(string, ...any)) {
 		}
 		for n := len(l.queue); n > 0; n-- {
 			e := <-l.queue
-			lines[e.service] = append(e.appendJSON(lines[e.service]), '\n')
+			lines[e.Service] = append(e.appendJSON(lines[e.Service]), '\n')
 		}
 		for service, b := range lines {
 			if len(b) == 0 {

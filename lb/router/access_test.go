@@ -9,12 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/lb/route"
 )
 
 func TestAccessLog(t *testing.T) {
 	e := newEdge(t, route.Route{}, task(t, says("hello")))
-	dir := filepath.Dir(e.log.dir)
+	dir, ofWeb := filepath.Dir(e.log.dir), api.RequestQuery{Services: []string{"id-web"}}
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() { e.log.run(done, t.Errorf); close(ended) }()
 	e.want(t, 200, "hello", "GET", "/a?b=c", "", "User-Agent: evil\"\u0085\u2028é", "Referer: http://r.test/")
@@ -22,7 +23,7 @@ func TestAccessLog(t *testing.T) {
 	var got []Entry
 	eventually(t, "both requests are in the log", func() bool {
 		got = nil
-		for entry, err := range ReadAccess(t.Context(), dir, "id-web", time.Time{}, -1, false) {
+		for entry, err := range ReadAccess(t.Context(), dir, AccessQuery{RequestQuery: ofWeb, Tail: -1}) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -45,7 +46,7 @@ func TestAccessLog(t *testing.T) {
 	defer cancel()
 	seen := make(chan string, 100)
 	go func() {
-		for entry := range ReadAccess(ctx, dir, "id-web", time.Time{}, 1, true) {
+		for entry := range ReadAccess(ctx, dir, AccessQuery{RequestQuery: ofWeb, Tail: 1, Follow: true}) {
 			seen <- entry.Path
 		}
 		close(seen)

@@ -133,6 +133,8 @@ func (c *client) forwarded(r *http.Request) (upgrade string) {
 			delete(h, name)
 		case strings.IndexByte(name, '_') >= 0 && isProxyHeader(withDashes(name)):
 			delete(h, name) // Many frameworks treat X_Forwarded_For as X-Forwarded-For.
+		case len(name) == len(requestIDHeader) && strings.IndexByte(name, '_') >= 0 && withDashes(name) == requestIDHeader:
+			delete(h, name)
 		}
 	}
 	if trailers {

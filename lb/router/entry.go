@@ -7,12 +7,15 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/visible"
 )
 
 // Entry is a request in the access log.
 type Entry struct {
 	Time      time.Time `json:"time"`
+	ID        string    `json:"id,omitempty"`
+	Service   string    `json:"-"` // The ID of the service, which is the name of the log file.
 	Client    string    `json:"client"`
 	User      string    `json:"user,omitempty"`
 	Method    string    `json:"method"`
@@ -43,6 +46,7 @@ func (e *Entry) appendJSON(b []byte) []byte {
 		b = append(b, `":`...)
 		b = appendString(b, value)
 	}
+	text("id", e.ID, true)
 	text("client", e.Client, false)
 	text("user", e.User, true)
 	text("method", e.Method, false)
@@ -63,17 +67,30 @@ func (e *Entry) appendJSON(b []byte) []byte {
 	return append(b, '}')
 }
 
+// isPlain marks the bytes that a JSON string has unchanged.
+var isPlain = func() (table [256]bool) {
+	for c := ' '; c < 0x7f; c++ {
+		table[c] = c != '"' && c != '\\'
+	}
+	return table
+}()
+
 // appendString appends client-supplied text as a JSON string. It escapes control characters and replaces
 // invalid UTF-8.
 func appendString(b []byte, s string) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
-	for i := 0; i < len(s); {
+	i := 0
+	for i < len(s) && isPlain[s[i]] { // Most texts need no escaping, and are copied at once.
+		i++
+	}
+	b = append(b, s[:i]...)
+	for i < len(s) {
 		c := s[i]
 		switch {
 		case c == '"' || c == '\\':
 			b = append(b, '\\', c)
-		case c >= ' ' && c < 0x7f:
+		case isPlain[c]:
 			b = append(b, c)
 		case c < utf8.RuneSelf:
 			b = append(b, '\\', 'u', '0', '0', hex[c>>4], hex[c&15])
@@ -94,6 +111,17 @@ func appendString(b []byte, s string) []byte {
 
 // JSON returns all fields of the log entry as JSON.
 func (e *Entry) JSON() string { return string(e.appendJSON(nil)) }
+
+// request returns the entry as "shoal logs" shows it.
+func (e *Entry) request() *api.LoggedRequest {
+	return &api.LoggedRequest{
+		ID: e.ID, Client: e.Client, User: e.User, Method: e.Method, Host: e.Host, Path: e.Path,
+		Status: e.Status, Bytes: e.Bytes, Seconds: e.Seconds, Problem: e.Problem,
+	}
+}
+
+// Ended returns the time at which the request finished. The entries of a log are in this order.
+func (e *Entry) Ended() time.Time { return e.Time.Add(time.Duration(e.Seconds * float64(time.Second))) }
 
 // Common returns the entry in the common log format of web servers.
 func (e *Entry) Common() string {

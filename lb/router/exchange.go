@@ -37,6 +37,8 @@ type exchange struct {
 
 	// These fields are written to the access log.
 	uri, referer, agent, user, task, problem string
+	// entry has the request's ID. It is nil for a request to an authentication server.
+	entry *logged
 
 	toCanary bool     // A canary task handles the request.
 	backend  *backend // The task that got the request, or nil if none did.
@@ -63,6 +65,7 @@ func (x *exchange) WriteHeader(status int) {
 		return
 	}
 	x.status = status
+	x.returnID(x.Header())
 	for i := len(x.hooks) - 1; i >= 0; i-- {
 		x.hooks[i](status, x.Header())
 	}

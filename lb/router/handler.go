@@ -100,6 +100,7 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.xff = r.Header["X-Forwarded-For"]
 	x.referer, x.agent = first(r.Header["Referer"]), first(r.Header["User-Agent"])
 	x.upgrade = c.forwarded(r)
+	x.entry = newLogged(r)
 	x.target.count.open.Add(1)
 	defer s.finish(x)
 	for _, step := range x.target.steps {

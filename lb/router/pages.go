@@ -23,6 +23,8 @@ type notice struct {
 	message string
 	// page, if set, replaces the default page for browsers.
 	page []byte
+	// requestID is shown on the default page, so that a visitor can report it.
+	requestID string
 }
 
 // defaultPage has the title, the message and the status code.
@@ -40,7 +42,7 @@ small { opacity: .65 }
 </style>
 <h1>%[1]s</h1>
 <p>%[2]s</p>
-<small>HTTP status %[3]d</small>
+<small>HTTP status %[3]d%[4]s</small>
 </html>
 `
 
@@ -51,7 +53,11 @@ func (n notice) write(w http.ResponseWriter, r *http.Request) {
 	case !acceptsHTML(r):
 		contentType, body = "text/plain; charset=utf-8", fmt.Appendf(nil, "%d: %s\n", n.status, n.message)
 	case body == nil:
-		body = fmt.Appendf(nil, defaultPage, cmp.Or(n.title, http.StatusText(n.status)), html.EscapeString(n.message), n.status)
+		id := ""
+		if n.requestID != "" {
+			id = "<br>Request ID " + html.EscapeString(n.requestID)
+		}
+		body = fmt.Appendf(nil, defaultPage, cmp.Or(n.title, http.StatusText(n.status)), html.EscapeString(n.message), n.status, id)
 	}
 	h := w.Header()
 	h.Set("Content-Type", contentType)
@@ -73,6 +79,9 @@ func (x *exchange) refuse(status int, message string) {
 func (x *exchange) fail(status int, problem string) {
 	x.problem = fmt.Sprintf("%d: %s", status, problem)
 	n := notice{status: status, title: "Temporarily unavailable", message: "This site cannot answer right now. Please try again in a moment."}
+	if x.entry != nil {
+		n.requestID = x.entry.ID
+	}
 	if x.target != nil && x.target.pool != nil {
 		n.page = x.target.pool.now.Load().pages.Error
 	}

@@ -22,10 +22,20 @@ const (
 	latestPeriods = 2
 )
 
-// responses is a ring of counters, one set for each period.
-type responses [periods]struct {
-	period                                     atomic.Int64
-	requests, errors, unavailable, regressions atomic.Uint32
+// outageErrors is the number of errors without a success between them that counts as an outage. A route that fails only a
+// part of its requests rarely reaches it.
+const outageErrors = 5
+
+// responses counts the recent responses of a route or a task.
+type responses struct {
+	// ring has one set of counters for each period.
+	ring [periods]struct {
+		period                                     atomic.Int64
+		requests, errors, unavailable, regressions atomic.Uint32
+	}
+	errorsInRow atomic.Uint32
+	// lastError and outageEnd are in Unix nanoseconds. outageEnd is the first success after the last outage.
+	lastError, outageEnd atomic.Int64
 }
 
 func periodOf(at time.Time) int64 { return at.UnixNano() / int64(periodLength) }
@@ -33,7 +43,7 @@ func periodOf(at time.Time) int64 { return at.UnixNano() / int64(periodLength) }
 // add counts a response. It takes no lock, so it may lose a response at the start of a period.
 func (r *responses) add(at time.Time, status int, regression bool) {
 	period := periodOf(at)
-	c := &r[uint64(period)%periods]
+	c := &r.ring[uint64(period)%periods]
 	if was := c.period.Load(); was != period && c.period.CompareAndSwap(was, period) {
 		c.errors.Store(0)
 		c.unavailable.Store(0)
@@ -41,9 +51,14 @@ func (r *responses) add(at time.Time, status int, regression bool) {
 		c.requests.Store(0)
 	}
 	c.requests.Add(1)
+	if status < http.StatusBadRequest && r.errorsInRow.Load() > 0 && r.errorsInRow.Swap(0) >= outageErrors {
+		r.outageEnd.Store(at.UnixNano())
+	}
 	if status < http.StatusInternalServerError {
 		return
 	}
+	r.errorsInRow.Add(1)
+	r.lastError.Store(at.UnixNano())
 	c.errors.Add(1)
 	if status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout {
 		c.unavailable.Add(1)
@@ -53,10 +68,10 @@ func (r *responses) add(at time.Time, status int, regression bool) {
 	}
 }
 
-// addTo adds the counts of the minute before now to sum.
+// addTo writes the responses of the minute before now to sum, which must be empty.
 func (r *responses) addTo(sum *api.Responses, now time.Time) {
-	for i := range r {
-		c := &r[i]
+	for i := range r.ring {
+		c := &r.ring[i]
 		add := func(to *api.ResponseCounts) {
 			to.Requests += uint64(c.requests.Load())
 			to.Errors += uint64(c.errors.Load())
@@ -70,6 +85,14 @@ func (r *responses) addTo(sum *api.Responses, now time.Time) {
 		if age >= 0 && age < latestPeriods {
 			add(&sum.Latest)
 		}
+	}
+	if sum.Minute.Errors == 0 {
+		return
+	}
+	lastError, outageEnd := r.lastError.Load(), r.outageEnd.Load()
+	sum.SinceError = time.Duration(max(0, now.UnixNano()-lastError))
+	if outageEnd > lastError {
+		sum.SinceOutage = time.Duration(max(0, now.UnixNano()-outageEnd))
 	}
 }
 

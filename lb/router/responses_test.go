@@ -22,12 +22,35 @@ func TestResponsesExpire(t *testing.T) {
 		20 * time.Second: {
 			Minute: api.ResponseCounts{Requests: 3, Errors: 2, Unavailable: 1, Regressions: 1}, Latest: api.ResponseCounts{Requests: 1, Errors: 1},
 		},
-		time.Minute:     {Minute: api.ResponseCounts{Requests: 1, Errors: 1}},
+		time.Minute:     {Minute: api.ResponseCounts{Requests: 1, Errors: 1}, SinceError: 40 * time.Second},
 		2 * time.Minute: {},
 	} {
 		var got api.Responses
 		if r.addTo(&got, start.Add(after)); got != want {
 			t.Errorf("after %s: %+v, want %+v", after, got, want)
+		}
+	}
+}
+
+func TestEndOfAnOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		statuses []int // one each second
+		want     time.Duration
+	}{
+		"successes after an outage":    {[]int{200, 503, 503, 503, 503, 503, 200, 302}, 2 * time.Second},
+		"a missing page is no success": {[]int{503, 503, 503, 503, 503, 404}, 0},
+		"another error":                {[]int{503, 503, 503, 503, 503, 200, 500}, 0},
+		"only some requests fail":      {[]int{500, 500, 500, 200, 500, 500, 500, 200}, 0},
+	} {
+		var r responses
+		now := time.Unix(1000, 0)
+		for _, status := range c.statuses {
+			r.add(now, status, false)
+			now = now.Add(time.Second)
+		}
+		var got api.Responses
+		if r.addTo(&got, now); got.SinceOutage != c.want {
+			t.Errorf("%s: %+v, want the outage to have ended %s ago", name, got, c.want)
 		}
 	}
 }

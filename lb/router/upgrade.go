@@ -28,6 +28,7 @@ func (s *handler) switchProtocols(x *exchange, resp *http.Response) error {
 		return fmt.Errorf("switch protocols: %w", err)
 	}
 	x.status = resp.StatusCode
+	x.returnID(resp.Header)
 	for i := len(x.hooks) - 1; i >= 0; i-- {
 		x.hooks[i](resp.StatusCode, resp.Header)
 	}
