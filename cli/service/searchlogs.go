@@ -27,13 +27,17 @@ func LogsCommand() command.Spec {
 		Name: "logs", Args: "[STACK|SERVICE|TASK...]", Usage: "Show and search the logs of stacks, services and tasks, including removed tasks",
 		Arity: command.AnyNumber, Run: runSearchLogs, Targets: command.AllArguments,
 		Flags: flags.Set{
+			flags.Bool("access", "", "Show the HTTP requests to the services, with status, duration, task and request ID, instead of their output"),
 			flags.Bool("follow", "f", "Follow log output"),
 			flags.Var("format", "", "string", "Output format: text, or json for one object per line", flags.OneOf([]string{"text", "json"})),
-			flags.Var("grep", "", "regexp", "Show only the lines that match a regular expression", parseGrep),
+			flags.Var("grep", "", "regexp", "Show only the lines that match a regular expression; a request ID also finds its HTTP request", parseGrep),
 			flags.Bool("ignore-case", "i", "Ignore upper and lower case in --grep"),
-			flags.List("node", "", "Show only the logs of tasks on this node"),
+			flags.Var("min-duration", "", "duration", "Show only the HTTP requests that took at least this long, such as 500ms", parseMinDuration),
+			flags.List("node", "", "Show only the logs of tasks on this node, or the HTTP requests that it received"),
+			flags.Text("path", "", "Show only the HTTP requests whose path starts with this text"),
 			flags.Bool("raw", "", "Show the lines unchanged, without the names of their tasks"),
 			flags.Var("since", "", "time", "Show the lines since a time, such as 2026-01-02T13:23:37Z, or 42m or 2d ago", parseLogTime),
+			flags.List("status", "", "Show only the HTTP requests with this status, such as 404 or 5xx"),
 			flags.Var("tail", "n", "string", "Number of matching lines to show from the end of the merged log", parseTail).WithDefault(`"all"`),
 			flags.Bool("timestamps", "t", "Show timestamps"),
 			flags.Var("until", "", "time", "Show the lines up to a time, written as for --since", parseLogTime),
@@ -41,6 +45,8 @@ func LogsCommand() command.Spec {
 		Examples: []command.Example{
 			{Purpose: "Follow all services of a stack, starting with the last 20 lines", Command: "shoal logs -f --tail 20 shop"},
 			{Purpose: "Search the last two days of a service", Command: "shoal logs --since 2d -i --grep 'panic|fatal' shop_web"},
+			{Purpose: "List the failed HTTP requests of the last hour", Command: "shoal logs --access --status 5xx --since 1h shop"},
+			{Purpose: "Show a request with the lines that mention its ID", Command: "shoal logs --grep 7f3a9c0e51b24d6f8a1c2e4b6d8f0a13 shop"},
 			{Purpose: "Show what all services on one node wrote during an hour", Command: "shoal logs -t --node worker1 --since 3h --until 2h"},
 		},
 	}
@@ -60,6 +66,18 @@ func parseLogTime(text string) (string, error) {
 	return at, nil
 }
 
+func parseMinDuration(text string) (string, error) {
+	if d, err := parse.Duration(text); err != nil || d < 0 {
+		return "", errors.New("must be a duration such as 500ms or 2s")
+	}
+	return text, nil
+}
+
+// showsRequests reports whether the user has asked for the access log. Each of its filters does.
+func showsRequests(in command.Input) bool {
+	return in.Bool("access") || in.AnyChanged("status", "path", "min-duration")
+}
+
 func parseTail(text string) (string, error) {
 	if n, err := strconv.Atoi(text); text != "all" && (err != nil || n < 0) {
 		return "", errors.New(`must be a number of lines, or "all"`)
@@ -71,6 +89,7 @@ func runSearchLogs(ctx context.Context, cli *command.CLI, in command.Input) erro
 	params := endpoint.LogsParams{
 		Names: in.Args, Nodes: flags.Get[[]string](in.Set, "node"), Grep: in.Text("grep"),
 		Tail: in.Text("tail"), Since: in.Text("since"), Until: in.Text("until"), Follow: in.Bool("follow"),
+		Access: showsRequests(in), Statuses: in.List("status"), Path: in.Text("path"), MinDuration: in.Text("min-duration"),
 	}
 	if in.Bool("ignore-case") {
 		if params.Grep == "" {
@@ -96,7 +115,7 @@ type logPrinter struct {
 	cli      *command.CLI
 	in       command.Input
 	out      *bufio.Writer
-	prefixes map[string]string // by task ID
+	prefixes map[string]string // by the result of logTaskName
 	width    int               // the length of the longest name so far
 }
 
@@ -135,6 +154,9 @@ func (p *logPrinter) readBatch(body *bufio.Reader) (lines []receivedLine, more b
 		}
 		if line.Stream == api.LogError {
 			return lines, false, errors.New(line.Text)
+		}
+		if isOutput := line.Stream == api.LogStdout || line.Stream == api.LogStderr; isOutput && showsRequests(p.in) {
+			return nil, false, errors.New(`the manager's version of shoal does not support --access: upgrade it, or use "shoal service logs --access"`)
 		}
 		lines = append(lines, receivedLine{line, raw})
 		size += len(raw)
@@ -185,16 +207,23 @@ func (p *logPrinter) prefix(line api.LogLine) (text string) {
 		return text
 	}
 	name := logTaskName(line)
-	if _, ok := p.prefixes[line.TaskID]; !ok {
-		p.prefixes[line.TaskID] = prefixColors[len(p.prefixes)%len(prefixColors)].Paint(p.cli.Out, name)
+	if _, ok := p.prefixes[name]; !ok {
+		p.prefixes[name] = prefixColors[len(p.prefixes)%len(prefixColors)].Paint(p.cli.Out, name)
 	}
-	return text + p.prefixes[line.TaskID] + strings.Repeat(" ", p.width-len(name)) + " | "
+	return text + p.prefixes[name] + strings.Repeat(" ", p.width-len(name)) + " | "
 }
 
+// logTaskName leaves out what an HTTP request does not have: a task, or the node of a task that was removed.
 func logTaskName(line api.LogLine) string {
-	task := line.Task
-	if _, place, _ := strings.Cut(strings.TrimPrefix(task, line.Service), "."); len(place) >= len(line.TaskID) {
-		task = line.Service // The task is named after the ID of its node.
+	name := line.Task
+	if _, place, _ := strings.Cut(strings.TrimPrefix(name, line.Service), "."); len(place) >= len(line.TaskID) {
+		name = line.Service // The task is named after the ID of its node.
 	}
-	return task + "." + line.TaskID[:min(6, len(line.TaskID))] + "@" + line.Node
+	if line.TaskID != "" {
+		name += "." + line.TaskID[:min(6, len(line.TaskID))]
+	}
+	if line.Node != "" {
+		name += "@" + line.Node
+	}
+	return name
 }

@@ -151,7 +151,7 @@ func warning(src serviceapi.LogSource, err error) message {
 	reason := api.ReasonOf(err)
 	isDisconnected := reason.Code == api.ReasonNodeNotConnected && reason.Name == src.NodeID
 	switch {
-	case src.TaskID == src.NodeID:
+	case src.TaskID == src.NodeID || src.Requests != nil:
 		what = "access log"
 	case src.TaskID == "" || src.Down || isDisconnected: // One warning covers all tasks of the node.
 		what = "log"

@@ -31,11 +31,28 @@ type logRequest struct {
 	isDocker bool
 	// perTask applies the tail to each task, as Docker does, and not to the merged log.
 	perTask bool
+	// requestFilter and requests are set if access logs are read. With onlyRequests, the output of tasks is not.
+	requestFilter *api.RequestQuery
+	requests      *requestSources
+	onlyRequests  bool
+}
+
+// requestSources returns the access logs to read.
+func (q logRequest) requestSources() []serviceapi.LogSource {
+	if q.requests == nil {
+		return nil
+	}
+	return q.requests.list()
 }
 
 func (s *server) newLogMerger(c *control.Control, q logRequest, out *logWriter) *logMerger {
 	m := &logMerger{logs: s.logs, opts: q.opts, out: out, places: map[string]*place{}}
 	m.source = func(taskID string) (serviceapi.LogSource, bool) {
+		for _, src := range q.requestSources() {
+			if src.TaskID == taskID {
+				return src, true
+			}
+		}
 		src, _, err := serviceapi.FindLogSource(c.Refreshed(), taskID)
 		return src, err == nil
 	}
@@ -50,10 +67,17 @@ func (s *server) writeLogs(r *request, q logRequest, out *logWriter) {
 		err = s.writeHistory(r.Context(), m, q)
 	}
 	if err == nil && q.opts.Follow {
-		feed := r.control.Watch(api.KindTask, api.KindService)
+		kinds := []api.Kind{api.KindTask, api.KindService}
+		if q.requests != nil {
+			kinds = append(kinds, api.KindNode)
+		}
+		feed := r.control.Watch(kinds...)
 		defer feed.Close()
 		m.opts.Follow, m.opts.Tail = true, "all" // A new task is shown from its first line.
-		err = m.follow(r.Context(), feed, q.sources)
+		err = m.follow(r.Context(), feed, func() ([]serviceapi.LogSource, bool) {
+			tasks, more := q.sources()
+			return append(tasks, q.requestSources()...), more
+		})
 	}
 	if err != nil {
 		s.log.Debug("log stream ended: " + err.Error())
@@ -110,6 +134,10 @@ func (s *server) writeHistory(ctx context.Context, m *logMerger, q logRequest) e
 		case !q.opts.Follow || !q.isDocker: // Docker's followed log need not be sorted, so one request for each task is enough.
 			readers = append(readers, m.engineReader(src, p))
 		}
+	}
+	for _, src := range q.requestSources() {
+		m.places[src.TaskID] = &place{tail: q.opts.Tail}
+		readers = append(readers, m.engineReader(src, m.places[src.TaskID]))
 	}
 	if !q.perTask {
 		m.out.holdLast(q.opts.Tail)

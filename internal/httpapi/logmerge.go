@@ -69,7 +69,7 @@ func (m *logMerger) readFrom(ctx context.Context, src serviceapi.LogSource, p *p
 		msg := message{src: src, stream: e.Stream, at: logTime(e.Time), details: e.Details, text: e.Text}
 		return !p.pass(msg) || sendMessage(ctx, ch, msg)
 	}
-	if o.Follow && src.TaskID != src.NodeID { // An access log does not come from an engine.
+	if o.Follow && src.TaskID != src.NodeID && src.Requests == nil { // An access log does not come from an engine.
 		emit = logstream.WithoutRepeats(emit)
 	}
 	return logstream.ReadEngine(rc, src.TTY, o.Details, emit)
@@ -88,7 +88,7 @@ func sendMessage(ctx context.Context, ch chan<- message, m message) bool {
 func (m *logMerger) open(ctx context.Context, src serviceapi.LogSource, o api.LogOptions) (io.ReadCloser, error) {
 	opening, cancel := context.WithCancelCause(ctx)
 	limit := time.AfterFunc(openTime, func() { cancel(errNoAnswer) })
-	rc, err := m.logs.TaskLogs(opening, src.NodeID, src.TaskID, o)
+	rc, err := m.openSource(opening, src, o)
 	if !limit.Stop() && err == nil {
 		err = errors.Join(errNoAnswer, rc.Close())
 	}

@@ -103,6 +103,9 @@ func (s *server) nodeLogs(w http.ResponseWriter, r *request) error {
 	if w, err = r.stream(w, routeOnly); err != nil {
 		return err
 	}
+	if q.Access != nil {
+		return s.relayAccess(w, r, node.ID, *q.Access)
+	}
 	a := s.queryNode(r.Context(), routerOf(node), q)
 	if a.err != nil {
 		return a.err

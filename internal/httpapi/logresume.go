@@ -147,7 +147,9 @@ func (m *logMerger) follow(ctx context.Context, changes *store.Feed, list source
 				continue
 			}
 			seen[src.TaskID] = true
-			running++
+			if src.Requests == nil { // An access log has no end, so it must not keep the response open.
+				running++
+			}
 			readers.Go(func() {
 				err := m.followWithRetry(ctx, src, messages)
 				select {
@@ -163,7 +165,9 @@ func (m *logMerger) follow(ctx context.Context, changes *store.Feed, list source
 		case msg := <-messages:
 			err = m.out.write(msg)
 		case e := <-ended:
-			running--
+			if e.src.Requests == nil {
+				running--
+			}
 			if err = m.drain(messages); err == nil && e.err != nil {
 				err = m.out.warn(e.src, e.err)
 			}

@@ -145,7 +145,12 @@ func (s *server) taskOutput(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	defer out.Close()
+	return relayLog(w, r, out)
+}
+
+// relayLog copies a log to the response, and closes it.
+func relayLog(w http.ResponseWriter, r *request, out io.ReadCloser) error {
+	defer func() { _ = out.Close() }()
 	defer context.AfterFunc(r.Context(), func() { _ = out.Close() })() // interrupts a blocked read
 	rc := http.NewResponseController(w)
 	w.WriteHeader(http.StatusOK)

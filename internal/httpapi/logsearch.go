@@ -41,6 +41,10 @@ func (s *server) searchLogs(w http.ResponseWriter, r *request) error {
 	case until.Before(optionTime(q.opts.Since)):
 		return invalid("--until (%s) is before --since (%s)", until.Format(time.RFC3339), optionTime(q.opts.Since).Format(time.RFC3339))
 	}
+	if q.requestFilter, err = requestFilter(r.control.View(), params, q.opts); err != nil {
+		return err
+	}
+	q.onlyRequests = params.Access
 	if q.nodes, err = selectNodes(r.control.View(), params.Nodes); err != nil {
 		return err
 	}
@@ -90,6 +94,14 @@ func (s *server) withLogNames(r *request, q logRequest, names []string, onlyItsN
 		return q, err
 	}
 	q.check = q.Check(r.control)
+	if q.requestFilter != nil {
+		if q, err = withRequests(r.control, q, len(names) > 0, onlyItsNodes); err != nil {
+			return q, err
+		}
+	}
+	if q.onlyRequests {
+		q.nodes = nil // No log store is read.
+	}
 	checked := maps.Clone(q.Names)
 	q.sources = func() ([]serviceapi.LogSource, bool) {
 		c := r.control.Refreshed()
@@ -101,6 +113,12 @@ func (s *server) withLogNames(r *request, q logRequest, names []string, onlyItsN
 			}
 		}
 		sources, more := now.Sources(c)
+		if q.requests != nil {
+			q.requests.add(now)
+		}
+		if q.onlyRequests {
+			return nil, more
+		}
 		return slices.DeleteFunc(sources, func(src serviceapi.LogSource) bool {
 			return onlyItsNodes && !slices.ContainsFunc(q.nodes, func(n serviceapi.LogSource) bool { return n.NodeID == src.NodeID })
 		}), more
@@ -111,6 +129,7 @@ func (s *server) withLogNames(r *request, q logRequest, names []string, onlyItsN
 func (s *server) writeJSONLines(w http.ResponseWriter, r *request, q logRequest) {
 	out := newLogWriter(w, q.opts, false)
 	lines := &jsonLines{out: json.NewEncoder(out.buf), parts: map[taskStream]message{}}
+	lines.requests = &requestDescriber{control: r.control, names: q.Names, known: map[requestTarget]api.LogLine{}}
 	out.encode = lines.write
 	s.writeLogs(r, q, out)
 	for _, m := range lines.parts {
@@ -175,8 +194,9 @@ func (s *server) selectLogs(r *request, names []string, nodes []serviceapi.LogSo
 
 // jsonLines writes messages as api.LogLine values, and joins the parts of long lines.
 type jsonLines struct {
-	out   *json.Encoder
-	parts map[taskStream]message
+	out      *json.Encoder
+	parts    map[taskStream]message
+	requests *requestDescriber
 }
 
 type taskStream struct {
@@ -201,8 +221,15 @@ func (j *jsonLines) write(m message) error {
 
 func (j *jsonLines) writeLine(m message) error {
 	at, _ := time.Parse(time.RFC3339Nano, m.at) // An error message has no time.
-	return j.out.Encode(api.LogLine{
+	line := api.LogLine{
 		Time: at, Service: m.src.Service, Task: m.src.Name, TaskID: m.src.TaskID, Node: m.src.Hostname,
 		Stream: streamNames[m.stream], Text: strings.TrimSuffix(strings.TrimSuffix(string(m.text), "\n"), "\r"),
-	})
+	}
+	if m.src.Requests != nil {
+		line.TaskID = ""
+		if m.stream == logstream.Stdout {
+			return j.out.Encode(j.requests.describe(line))
+		}
+	}
+	return j.out.Encode(line)
 }

@@ -113,6 +113,7 @@ func TestHTTPRoutes(t *testing.T) {
 	}
 	shown(t, func() testbed.Result { return h1.Shoal("http", "ls") }, "Host(`shop.test`)", "cluster until", "Host(`old.test`) && PathPrefix(`/api`)")
 	requested(t, h1, h2)
+	tracedRequests(t, bed, roots)
 	guarded(t, bed, roots)
 	strangers(t, bed)
 	publicSite(t, bed, roots)

@@ -20,6 +20,8 @@ type LogSource struct {
 	Down      bool // the node is not READY and is unlikely to respond
 	Starting  bool // the task's container may not have started yet
 	Ended     bool // the task has exited and writes no more logs
+	// Requests is set if the source is not a task, but some access logs of a node. TaskID then only identifies the source.
+	Requests *api.RequestQuery
 	// Past is set for an exited task that is not the newest task in its slot. If at least one slot of the
 	// service should be running, Past is also set for exited tasks in slots that should not be running.
 	Past bool

@@ -151,6 +151,7 @@ func inspect(r *play.Run, step story.Args) {
 	for _, line := range []string{
 		"service ls", "service ps NAME", "service inspect --pretty NAME", "service history NAME", "service explain NAME",
 		"service explain --from NAME --to NAME", "service logs --tail 2 NAME", "service logs --access NAME", "http ls", "top --no-stream NAME",
+		"logs --access --tail 2 NAME",
 	} {
 		r.Manager().Run(world.Command{Args: strings.Fields(strings.ReplaceAll(line, "NAME", name)), Timeout: 5 * time.Second})
 	}
