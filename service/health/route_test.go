@@ -80,6 +80,37 @@ func TestRouteErrorsBeginAndEnd(t *testing.T) {
 	}
 }
 
+func TestRouteIsHealthyRightAfterAnOutage(t *testing.T) {
+	node := func(sinceError, sinceOutage time.Duration) api.Responses {
+		r := steadily(api.ResponseCounts{Requests: 31, Errors: 30})
+		r.SinceError, r.SinceOutage = sinceError*time.Second, sinceOutage*time.Second
+		return r
+	}
+	for name, c := range map[string]struct {
+		nodes                  []api.Responses
+		inCrashLoop, isHealthy bool
+	}{
+		"one request has succeeded":       {nodes: []api.Responses{node(3, 2)}, isHealthy: true},
+		"another node had earlier errors": {nodes: []api.Responses{node(9, 0), node(3, 2), {}}, isHealthy: true},
+		"another node had later errors":   {nodes: []api.Responses{node(3, 0), node(9, 8)}},
+		"an older node has errors":        {nodes: []api.Responses{node(0, 0), node(3, 2)}},
+		"clients have given up":           {nodes: []api.Responses{node(30, 0)}},
+		"the last error was just now":     {nodes: []api.Responses{node(1, 0), node(3, 2)}},
+		"between two crashes":             {nodes: []api.Responses{node(3, 2)}, inCrashLoop: true},
+	} {
+		var sum api.Responses
+		for _, r := range c.nodes {
+			sum = health.AddResponses(sum, r)
+		}
+		traffic := health.Traffic{Routes: map[string]api.Responses{"web": sum}, InCrashLoop: c.inCrashLoop}
+		for _, was := range []*api.RouteErrors{nil, {Routes: []string{"web"}}} {
+			if got := health.NextRouteErrors(was, traffic, time.Now()); (got == nil) != c.isHealthy {
+				t.Errorf("%s: %+v after %+v", name, got, was)
+			}
+		}
+	}
+}
+
 func TestBlameForRouteErrors(t *testing.T) {
 	fine, broken := api.ResponseCounts{Requests: 50}, api.ResponseCounts{Requests: 50, Errors: 50, Regressions: 50}
 	warming := api.ResponseCounts{Requests: 50, Errors: 50, Regressions: 50, Unavailable: 50}

@@ -15,6 +15,8 @@ const (
 	minRequests = 20
 	// fewRequests is the number of requests that shows that a route has recovered.
 	fewRequests = 5
+	// quietAfterOutage is how long no node may have answered with an error before an outage counts as over.
+	quietAfterOutage = 2 * time.Second
 	// minRegressions is the number of errors for URLs that worked before from which new tasks are blamed.
 	minRegressions = 10
 	// blameAfter is how long new tasks must keep failing before their update fails. warmUpTime applies
@@ -32,6 +34,8 @@ type Traffic struct {
 	NewTasks map[string]api.Responses
 	// Rollout is the ID of that update.
 	Rollout string
+	// InCrashLoop is set if tasks of the service keep failing. A success between two crashes then ends no outage.
+	InCrashLoop bool
 }
 
 // AddResponses returns the sum of two response counts.
@@ -42,7 +46,21 @@ func AddResponses(a, b api.Responses) api.Responses {
 			Unavailable: a.Unavailable + b.Unavailable, Regressions: a.Regressions + b.Regressions,
 		}
 	}
-	return api.Responses{Minute: add(a.Minute, b.Minute), Latest: add(a.Latest, b.Latest)}
+	sum := api.Responses{Minute: add(a.Minute, b.Minute), Latest: add(a.Latest, b.Latest)}
+	sum.SinceError, sum.SinceOutage = max(a.SinceError, b.SinceError), max(a.SinceOutage, b.SinceOutage)
+	if a.Minute.Errors > 0 && b.Minute.Errors > 0 {
+		sum.SinceError = min(a.SinceError, b.SinceError)
+	}
+	if a.SinceOutage > 0 && b.SinceOutage > 0 {
+		sum.SinceOutage = min(a.SinceOutage, b.SinceOutage)
+	}
+	return sum
+}
+
+// isOutageOver reports whether a route had failed every request, has served one since, and has had no further error on any
+// node. Its counts then describe the past, and would take up to a minute to show that with little traffic.
+func (t Traffic) isOutageOver(r api.Responses) bool {
+	return !t.InCrashLoop && r.SinceOutage > 0 && r.SinceOutage < r.SinceError && r.SinceError >= quietAfterOutage
 }
 
 func mostlyErrors(c api.ResponseCounts) bool { return 2*c.Errors > c.Requests }
@@ -72,7 +90,8 @@ func NextRouteErrors(was *api.RouteErrors, t Traffic, now time.Time) *api.RouteE
 	next.Routes = nil
 	var failed api.Responses
 	for _, name := range slices.Sorted(maps.Keys(t.Routes)) {
-		if r := t.Routes[name]; slices.Contains(known, name) && !recovered(r) || failing(r) {
+		r := t.Routes[name]
+		if hasErrors := slices.Contains(known, name) && !recovered(r) || failing(r); hasErrors && !t.isOutageOver(r) {
 			next.Routes, failed = append(next.Routes, name), AddResponses(failed, r)
 		}
 	}

@@ -27,9 +27,11 @@ func Health(v *store.View, s *api.Service) health.Routes {
 
 const (
 	// trafficEvery is the interval at which the leader asks the nodes for the responses of routes.
-	// updateTrafficEvery applies while a service with routes is updated, whose monitor period is short.
+	// updateTrafficEvery applies while a service with routes is updated, whose monitor period is short. It also applies
+	// while a route has errors and for afterErrors, so that both its recovery and a relapse show at once.
 	trafficEvery       = 10 * time.Second
 	updateTrafficEvery = time.Second
+	afterErrors        = time.Minute
 )
 
 // WatchTraffic records in each service whether its routes answer mostly with errors. It runs while this manager
@@ -39,9 +41,9 @@ func WatchTraffic(ctx context.Context, c *control.Control) error {
 		return nil
 	}
 	var (
-		seen             *store.View
-		routed, updating bool
-		askedAt          time.Time
+		seen                      *store.View
+		routed, updating, failing bool
+		askedAt, failedAt         time.Time
 	)
 	services := c.Store.Watch(api.KindService)
 	defer services.Close()
@@ -50,17 +52,21 @@ func WatchTraffic(ctx context.Context, c *control.Control) error {
 		wasUpdating := updating // Ask once more after an update, because a webhook may be waiting for its result.
 		if v := c.View(); v != seen {
 			seen = v
-			routed, updating = hasRoutes(v)
+			routed, updating, failing = hasRoutes(v)
 		}
+		if failing {
+			failedAt = time.Now()
+		}
+		isUrgent := updating || routed && time.Since(failedAt) < afterErrors
 		isDue := !time.Now().Truncate(trafficEvery).Equal(askedAt.Truncate(trafficEvery))
-		if routed && (updating || wasUpdating || isDue) {
+		if routed && (isUrgent || wasUpdating || isDue) {
 			askedAt = time.Now()
 			if err := CheckTraffic(ctx, c); err != nil && ctx.Err() == nil {
 				c.Log.Warn("cannot record the errors of a route; retrying", zap.Error(err))
 			}
 		}
 		var next <-chan time.Time
-		if updating {
+		if isUrgent {
 			next = poll.Next(updateTrafficEvery)
 		} else if routed {
 			next = poll.Next(trafficEvery)
@@ -75,14 +81,15 @@ func WatchTraffic(ctx context.Context, c *control.Control) error {
 	return nil
 }
 
-// hasRoutes reports whether any service has routes or a record of errors to remove, and whether such a service is being updated.
-func hasRoutes(v *store.View) (routed, updating bool) {
+// hasRoutes reports whether any service has routes or a record of errors to remove, whether such a service is being updated,
+// and whether any has such a record.
+func hasRoutes(v *store.View) (routed, updating, failing bool) {
 	for s := range v.Services.All() {
 		if s.Spec.Labels[api.HTTPLabel] != "" || s.RouteErrors != nil {
-			routed, updating = true, updating || isUpdating(s)
+			routed, updating, failing = true, updating || isUpdating(s), failing || s.RouteErrors != nil
 		}
 	}
-	return routed, updating
+	return routed, updating, failing
 }
 
 // isUpdating is false during a rollback, which errors must not stop, and while a service starts or stops.
@@ -170,6 +177,10 @@ func trafficOf(v *store.View, s *api.Service, answers []api.RouteTraffic, now ti
 	t := health.Traffic{Routes: map[string]api.Responses{}, NewTasks: map[string]api.Responses{}}
 	if s.Settings().Stopped || s.Spec.Mode.Replicated != nil && api.Replicas(s.Spec.Mode) == 0 {
 		return t
+	}
+	for task := range v.Tasks.By(store.ByService, s.ID) {
+		trouble := health.TroubleOf(health.StoredTask(task), now.Sub(task.UpdatedAt))
+		t.InCrashLoop = t.InCrashLoop || trouble == health.CrashLoop || trouble == health.Recovering
 	}
 	// For a minute after an update, the counts of a route still include the errors of the tasks that were replaced.
 	rollout := s.Rollout()
