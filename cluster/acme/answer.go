@@ -104,7 +104,7 @@ func (m *Manager) choose(wanted map[string]Wanted, host string) (*pair, error) {
 	}
 	ordered := m.orderedName(settings, wanted, name)
 	if quotaAllows(m.cfg.Store.View(), settings, ordered, wanted[ordered]).After(m.now()) {
-		return nil, quotaProblem(ordered)
+		return nil, pendingError{quotaProblem(ordered)}
 	}
 	return nil, m.pending(ordered)
 }

@@ -67,7 +67,7 @@ func TestSlowPropagation(t *testing.T) {
 	w.awaitProblem(m, preview, waiting)
 	certified(w.world, m, "other.test") // The wait does not delay other names.
 	w.wait("the stored problem", func() bool {
-		return strings.Contains(DNSProblems(w.store, w.settings, m.cfg.Wanted)[wildcard], waiting)
+		return strings.Contains(OrderProblems(w.store, w.settings, m.cfg.Wanted)[wildcard], waiting)
 	})
 	stop()
 	if left := w.ask(primaryAddr, dns01.RecordName(apex), dns.TypeTXT).Answer; len(left) != 1 || w.validated.Load() != 0 {
@@ -77,7 +77,7 @@ func TestSlowPropagation(t *testing.T) {
 	m, _ = w.leadAt(0, wildcard, preview)
 	w.propagateUntil("the certificate", func() bool { return status(t, m, preview).Source == FromAuthority })
 	w.awaitNoRecord(apex)
-	if problems := DNSProblems(w.store, w.settings, m.cfg.Wanted); len(problems) > 0 {
+	if problems := OrderProblems(w.store, w.settings, m.cfg.Wanted); len(problems) > 0 {
 		t.Errorf("problems remain: %v", problems)
 	}
 }

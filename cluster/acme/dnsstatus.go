@@ -1,36 +1,14 @@
 package acme
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/shoal-cluster/shoal/cluster/acme/dns01"
-	"github.com/shoal-cluster/shoal/cluster/store"
 )
-
-// DNSProblems returns, by certificate name, what the orders with DNS challenges wait for or why they fail. It reads only
-// the stored state, so it works on every manager. It calls wanted only if there were such orders.
-func DNSProblems(state *store.Store, s Settings, wanted func() map[string]Wanted) map[string]string {
-	m := New(Config{Store: state, Wanted: wanted})
-	m.begin(s)
-	if !slices.ContainsFunc(slices.Collect(maps.Values(m.record.Names)), func(a attempts) bool { return a.Provider != "" }) {
-		return nil
-	}
-	problems := map[string]string{}
-	for name := range m.orderable(s) {
-		a := m.attempts(name, m.public(s, name))
-		if problem := cmp.Or(a.Waiting, a.Problem); problem != "" && a.Provider != "" {
-			problems[name] = problem
-		}
-	}
-	return problems
-}
 
 // describeDNS explains why a DNS challenge has failed. It returns "" if the order has failed for another reason.
 func describeDNS(err error, name string) string {

@@ -95,8 +95,18 @@ func TestRefusal(t *testing.T) {
 		return strings.Contains(status(t, m, "blocked.test").Problem, "refuses to issue a certificate for blocked.test")
 	})
 	s := status(t, m, "blocked.test")
-	if s.Source != FromCluster || s.Next.IsZero() || s.Until.Before(time.Now()) {
+	if s.Source != FromCluster || s.Next.IsZero() || s.Until.Before(time.Now()) || s.IsPending || !strings.Contains(s.Problem, "; next attempt ") {
 		t.Errorf("%+v", s)
+	}
+	w.wait("the stored refusal", func() bool {
+		problems := OrderProblems(w.store, w.settings, m.cfg.Wanted)
+		return len(problems) == 1 && strings.Contains(problems["blocked.test"], "; next attempt ")
+	})
+	m.mu.Lock()
+	m.record.General.Problem = "the certificate authority is down"
+	m.mu.Unlock()
+	if s := status(t, m, "good.test"); s.Problem != "" {
+		t.Errorf("a certificate that needs no renewal has the problem %q", s.Problem)
 	}
 	a, err := m.Certificate(t.Context(), "blocked.test", "")
 	if err != nil || a.Again != againSoon || checkSecret([]byte(a.Key.Reveal()+a.Chain), "blocked.test", time.Now()) != nil {

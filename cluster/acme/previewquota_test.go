@@ -55,7 +55,7 @@ func TestOnlyNewPreviewsWaitForTheQuota(t *testing.T) {
 		t.Errorf("the problem is %q", s.Problem)
 	}
 	m.now = func() time.Time { return time.Now().Add(quotaRefill) }
-	if s := status(t, m, waiting); !strings.Contains(s.Problem, "is being ordered") {
+	if s := status(t, m, waiting); !strings.Contains(s.Problem, "is being ordered") || !s.IsPending {
 		t.Errorf("after the refill, the problem is %q", s.Problem)
 	}
 }

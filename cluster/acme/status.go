@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
 // Source says who issued a certificate.
@@ -32,7 +34,9 @@ type Status struct {
 	// Problem explains why the route's configured certificate is not being served or cannot be renewed, and
 	// what to do. It is "" if there is no problem.
 	Problem string
-	Next    time.Time // time of the next certificate order; zero if none is planned
+	// IsPending is set if Problem only says that the certificate is on its way. Nothing has failed then.
+	IsPending bool
+	Next      time.Time // time of the next certificate order; zero if none is planned
 	// Wildcard is the wildcard certificate that the name shares, or waits for. It is "" if the name has its own.
 	Wildcard string
 	DNS      api.DNSMethod // how DNS challenges are answered; "" if the name gets none
@@ -76,7 +80,7 @@ func (m *Manager) Status() []Status {
 			err = m.failure(ordered, m.public(settings, ordered))
 		}
 		if err != nil {
-			s.Problem = err.Error()
+			s.Problem, s.IsPending = withNextAttempt(err, s.Next, m.now()), errors.As(err, new(pendingError))
 		}
 		out = append(out, s)
 	}
@@ -84,37 +88,80 @@ func (m *Manager) Status() []Status {
 	return out
 }
 
+// pendingError says why a certificate is not there yet, although no order has failed.
+type pendingError struct{ error }
+
+// orderError says why the last order has failed. isShortenable is set if a user can ask for an earlier attempt.
+type orderError struct {
+	problem       string
+	isShortenable bool
+}
+
+func (e orderError) Error() string { return e.problem }
+
+// withNextAttempt returns the text of an error. For a failed order, it adds when the order is retried.
+func withNextAttempt(err error, next, now time.Time) string {
+	failed, ok := errors.AsType[orderError](err)
+	if !ok || next.IsZero() {
+		return err.Error()
+	}
+	if !next.After(now) {
+		return failed.problem + "; next attempt now"
+	}
+	text := failed.problem + "; next attempt at " + next.UTC().Format("2006-01-02 15:04:05 MST")
+	if failed.isShortenable {
+		text += fmt.Sprintf(`, or within %d minutes after "shoal service update --force"`, int(requestPause.Minutes()))
+	}
+	return text
+}
+
 // pending returns an error that explains why a name has no certificate from the ACME CA yet.
 func (m *Manager) pending(name string) error {
 	if waiting := m.attempts(name, nil).Waiting; waiting != "" {
-		return errors.New("the certificate is being ordered: " + waiting)
+		return pendingError{errors.New("the certificate is being ordered: " + waiting)}
 	}
 	if err := m.failure(name, nil); err != nil {
 		return err
 	}
-	return errors.New("the certificate is being ordered from the certificate authority")
+	return pendingError{errors.New("the certificate is being ordered from the certificate authority")}
 }
 
 // failure returns why the last certificate order for a name failed, or nil. c is the name's current certificate.
 func (m *Manager) failure(name string, c *pair) error {
 	a := m.attempts(name, c)
+	// An outage of the CA does not concern a certificate that needs no renewal yet.
+	needsOrder := c == nil || !m.suggested(name, c.leaf()).renewal(c.leaf()).After(m.now())
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if a.Problem == "" {
-		if m.record.General.Problem != "" && !m.ordering[name] {
-			return errors.New(m.record.General.Problem)
-		}
+	general := m.record.General.Problem
+	switch {
+	case a.Problem != "":
+		return orderError{problem: a.Problem, isShortenable: a.Next.Sub(a.Tried) > 2*requestPause && general == ""}
+	case general != "" && needsOrder && !m.ordering[name]:
+		return orderError{problem: general}
+	}
+	return nil
+}
+
+// OrderProblems returns, by certificate name, why orders have failed and when they are retried, or which DNS record they wait
+// for. It reads only the stored state, so it works on every manager. It calls wanted only if there are such orders.
+func OrderProblems(state *store.Store, s Settings, wanted func() map[string]Wanted) map[string]string {
+	m := New(Config{Store: state, Wanted: wanted, Settings: func() Settings { return s }})
+	m.begin(s)
+	hasProblem := func(a attempts) bool { return a.Problem != "" || a.Waiting != "" }
+	if !hasProblem(m.record.General) && !slices.ContainsFunc(slices.Collect(maps.Values(m.record.Names)), hasProblem) {
 		return nil
 	}
-	if a.Next.Sub(a.Tried) > 2*requestPause && m.record.General.Problem == "" {
-		return fmt.Errorf(
-			"%s; next attempt at %s, or within %d minutes after \"shoal service update --force\"",
-			a.Problem,
-			a.Next.UTC().Format("2006-01-02 15:04 MST"),
-			int(requestPause.Minutes()),
-		)
+	problems := map[string]string{}
+	for _, p := range m.due() {
+		c := m.public(s, p.name)
+		if waiting := m.attempts(p.name, c).Waiting; waiting != "" {
+			problems[p.name] = waiting
+		} else if err := m.failure(p.name, c); err != nil {
+			problems[p.name] = withNextAttempt(err, p.order, m.now())
+		}
 	}
-	return errors.New(a.Problem)
+	return problems
 }
 
 // advice maps ACME error types to messages that explain the error and what to do. Each message takes the

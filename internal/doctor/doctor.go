@@ -130,7 +130,7 @@ func Diagnose(f Facts) []Finding {
 		out.proxyPort("80/tcp", m.SelfTest.HTTP)
 		out.proxyPort("443/tcp", m.SelfTest.HTTPS)
 		out.failingRoutes(m.FailingRoutes)
-		out.dnsChallenges(m.DNSChallenges)
+		out.certificateOrders(m.CertificateOrders)
 		out.production(m)
 	}
 	return out

@@ -120,8 +120,8 @@ type Member struct {
 	JobLeftovers []JobLeftover
 	// FailingRoutes lists the services whose routes do not serve. It is empty on a worker.
 	FailingRoutes []FailingRoute
-	// DNSChallenges says, by certificate name, which record is missing or has not propagated. It is empty on a worker.
-	DNSChallenges map[string]string `json:",omitempty"`
+	// CertificateOrders says, by certificate name, why an order has failed or what it waits for. It is empty on a worker.
+	CertificateOrders map[string]string `json:",omitempty"`
 
 	NetworkProblem  string            // why this node cannot set up its network; "" if it can
 	NetworkProblems map[string]string // why other nodes cannot set up their networks, by node name; empty on a worker

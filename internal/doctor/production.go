@@ -69,8 +69,14 @@ func (f *findings) backupSchedule(b Backup) {
 }
 
 func (f *findings) alertReceiver(all []api.ReceiverSummary) {
-	if slices.ContainsFunc(all, func(r api.ReceiverSummary) bool { return r.Type != api.ReceiverHeartbeat }) {
+	all = slices.DeleteFunc(slices.Clone(all), func(r api.ReceiverSummary) bool { return r.Type == api.ReceiverHeartbeat })
+	if slices.ContainsFunc(all, api.ReceiverSummary.GetsAllProblems) {
 		f.ok(CheckProduction, "alerts", "the cluster has an alert receiver")
+		return
+	}
+	if len(all) > 0 {
+		f.warn(CheckProduction, "alerts", "every alert receiver is limited to some stacks or kinds, so some problems may reach nobody",
+			`add a receiver without --stack and --kind with "shoal notify add"`)
 		return
 	}
 	f.warn(CheckProduction, "alerts", "the cluster has no alert receiver, so you are not notified of failed services, nodes or backups",

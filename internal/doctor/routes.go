@@ -25,11 +25,11 @@ func (f *findings) failingRoutes(all []FailingRoute) {
 	}
 }
 
-func (f *findings) dnsChallenges(problems map[string]string) {
-	const todo = `see "shoal http ls" and "shoal dns-provider ls"; the order is retried automatically`
+func (f *findings) certificateOrders(problems map[string]string) {
+	const todo = `the order is retried automatically; "shoal http ls" shows the certificate that visitors get meanwhile`
 	for i, name := range slices.Sorted(maps.Keys(problems)) {
 		if i == maxFailingRoutes {
-			f.warn(CheckRoutes, fmt.Sprintf("%d more", len(problems)-i), "these certificates also wait for DNS records", todo)
+			f.warn(CheckRoutes, fmt.Sprintf("%d more", len(problems)-i), "these certificates have not been issued or renewed either", todo)
 			return
 		}
 		f.warn(CheckRoutes, "certificate "+name, problems[name], todo)

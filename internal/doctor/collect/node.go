@@ -160,7 +160,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		f.Unprotected = volumeapi.Unprotected(n.Store.View())
 		f.Workload = workload(n.Store.View())
 		f.FailingRoutes = failingRoutes(n.Store.View())
-		f.DNSChallenges = routeapi.DNSProblems(n.Store)
+		f.CertificateOrders = routeapi.OrderProblems(n.Store)
 		f.JobLeftovers = jobLeftovers(n.Store.View())
 		f.NetworkProblems = networkProblems(n.Store.View(), n.NodeID)
 		st := n.Cluster.Raft.Stats()

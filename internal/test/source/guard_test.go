@@ -56,10 +56,10 @@ var unguardedWriters = map[string]string{
 
 	"service/networks/routeapi.endKeptMaintenance": mayDeploy,
 
-	"service/networks/routeapi.recordErrors": leaderJob,
-	"service/networks/routeapi.DNSProblems":  readsOnly,
-	"service/networks/routeapi.Hosts":        readsOnly,
-	"service/networks/routeapi.NewHosts":     readsOnly,
+	"service/networks/routeapi.recordErrors":  leaderJob,
+	"service/networks/routeapi.OrderProblems": readsOnly,
+	"service/networks/routeapi.Hosts":         readsOnly,
+	"service/networks/routeapi.NewHosts":      readsOnly,
 
 	"service/nodes/alert.forgetRefusals": adminOnly,
 	"service/nodes/alert.update":         leaderJob,

@@ -21,10 +21,10 @@ func WantedCertificates(v *store.View) map[string]acme.Wanted {
 	return services.Certificates(v)
 }
 
-// DNSProblems returns, by certificate name, which DNS record is missing or has not propagated.
-func DNSProblems(state *store.Store) map[string]string {
+// OrderProblems returns, by certificate name, why an order has failed, or which DNS record it waits for.
+func OrderProblems(state *store.Store) map[string]string {
 	v := state.View()
-	return acme.DNSProblems(state, control.AcmeSettings(v), func() map[string]acme.Wanted { return WantedCertificates(v) })
+	return acme.OrderProblems(state, control.AcmeSettings(v), func() map[string]acme.Wanted { return WantedCertificates(v) })
 }
 
 // dnsChallenges returns the domains of a service whose certificates are ordered with DNS challenges.
