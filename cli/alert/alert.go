@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/lib/userfile"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // Commands returns the subcommands of "shoal notify".
@@ -25,6 +27,8 @@ func Commands() []command.Spec {
 		secretFlag(),
 		flags.List("to", "", "Email address, or ID of the Matrix room"),
 		flags.Text("from", "", "Email address of the sender (default: the user name in the URL)"),
+		flags.List("stack", "", "Send only the alerts about this stack; * is a wildcard"),
+		flags.List("kind", "", `Send only this kind of alert, such as crash-loop, or "deployed" for successful deployments; * is a wildcard (default: all problems)`),
 		flags.Span("every", "Interval between heartbeat pings (default 1m)"),
 		flags.Bool("no-test", "", "Add the receiver even if it cannot accept a test message now"),
 	}
@@ -72,6 +76,7 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 		Type: api.ReceiverType(strings.ToLower(in.Args[0])), URL: secret.New(strings.TrimSpace(in.Args[1])),
 		Name: in.Text("name"), Title: in.Text("title"), To: in.List("to"), From: in.Text("from"),
 	}}
+	r.Stacks, r.Kinds = splitCommas(in.List("stack")), splitCommas(in.List("kind"))
 	r.Every = flags.Get[time.Duration](in.Set, "every")
 	switch {
 	case !in.Changed("every"):
@@ -84,12 +89,19 @@ func runAdd(ctx context.Context, cli *command.CLI, in command.Input) error {
 	if r.Secret, err = readSecret(cli, in); err != nil {
 		return err
 	}
-	added, err := cli.Cluster().AddAlertReceiver(ctx, r)
+	added, err := manage.AddReceiver(ctx, cli.Cluster(), r)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(cli.Out, added.Name)
 	return nil
+}
+
+func splitCommas(lists []string) (values []string) {
+	for _, list := range lists {
+		values = append(values, strings.Split(list, ",")...)
+	}
+	return values
 }
 
 func secretFlag() *flags.Flag {
@@ -166,17 +178,22 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 	}
 	t := format.Table{
 		Headers: map[string]string{
-			"Name":  "NAME",
-			"Type":  "TYPE",
-			"Host":  "HOST",
-			"To":    "TO",
-			"Open":  "OPEN ALERTS",
-			"Sent":  "LAST MESSAGE",
-			"Error": "ERROR",
-			"Every": "EVERY",
+			"Name":   "NAME",
+			"Type":   "TYPE",
+			"Host":   "HOST",
+			"To":     "TO",
+			"Open":   "OPEN ALERTS",
+			"Sent":   "LAST MESSAGE",
+			"Error":  "ERROR",
+			"Every":  "EVERY",
+			"Stacks": "STACKS",
+			"Kinds":  "KINDS",
 		},
 		Default:  "{{.Name}}\t{{.Type}}\t{{.Host}}\t{{.Open}}\t{{.Sent}}\t{{.Error}}",
 		Optional: []string{"Host"}, Wrapped: "Error",
+	}
+	if slices.ContainsFunc(all, api.ReceiverSummary.HasLimits) {
+		t.Default = strings.Replace(t.Default, "{{.Open}}", "{{.Stacks}}\t{{.Kinds}}\t{{.Open}}", 1)
 	}
 	for _, r := range all {
 		row := format.Row{
@@ -191,6 +208,7 @@ func runList(ctx context.Context, cli *command.CLI, in command.Input) error {
 				"Open": r.Open, "Waiting": r.Waiting, "SentAt": format.Timestamp(r.SentAt), "EverySeconds": format.If(r.Every > 0, r.Every.Seconds()),
 			},
 		}
+		row["Stacks"], row["Kinds"] = strings.Join(r.Stacks, ","), strings.Join(r.Kinds, ",")
 		row["Every"] = ""
 		if r.Every > 0 {
 			row["Every"] = r.Every.String()

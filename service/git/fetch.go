@@ -52,6 +52,7 @@ func fetchCommit(ctx context.Context, f api.GitFetch) (api.GitCommit, error) {
 	}
 	found.Subject, err = checkOut(objects, hash, f.Dir)
 	if err == nil {
+		found.Author = readAuthor(objects, hash)
 		found.Unfetched, err = fetchLinked(ctx, f, s, objects, hash)
 	}
 	if err != nil {

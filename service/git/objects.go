@@ -46,6 +46,20 @@ func readCommit(objects *store, commit plumbing.Hash) (tree plumbing.Hash, subje
 	return parseCommit(data)
 }
 
+// readAuthor returns the name of a commit's author without the email address, or "" if the commit has none.
+func readAuthor(objects *store, commit plumbing.Hash) string {
+	data, _ := readObject(objects, plumbing.CommitObject, commit) // The checkout has already read this object.
+	return parseAuthor(data)
+}
+
+func parseAuthor(commit []byte) string {
+	headers, _, _ := strings.Cut(string(commit), "\n\n")
+	_, author, _ := strings.Cut(headers, "\nauthor ")
+	author, _, _ = strings.Cut(author, "\n")
+	name, _, _ := strings.Cut(author, "<")
+	return strings.TrimSpace(strings.ToValidUTF8(name[:min(len(name), maxSubject)], ""))
+}
+
 // readTree returns the entries of a git tree.
 func readTree(objects *store, tree plumbing.Hash) (entries []entry, err error) {
 	data, err := readObject(objects, plumbing.TreeObject, tree)

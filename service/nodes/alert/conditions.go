@@ -15,8 +15,10 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/acme"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
+	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/volumes/volumeapi"
@@ -65,8 +67,11 @@ type facts struct {
 	view         *store.View
 	disks        map[string]api.FileSystem // disk usage by node ID; nodes that did not respond have no entry
 	selfTests    map[string]nodeTests      // by node ID
+	memory       map[string]nodeMemory     // by node ID, as disks
 	certificates []acme.Status
-	now          time.Time
+	// routesByStack compiles the routes when it is first called, which a healthy cluster rarely needs.
+	routesByStack func() map[string][]*route.Route
+	now           time.Time
 }
 
 // condition is a currently observed problem that may trigger an alert.
@@ -78,39 +83,29 @@ type condition struct {
 	// happened is the time of a one-time event. Receivers that were added after that time are not notified of
 	// the event.
 	happened time.Time
+	// stacks are the stacks that the problem concerns. A problem of a node or of the whole cluster has none.
+	stacks []string
 }
 
 // conditions returns all current problems of the cluster. It is a pure function.
 func conditions(f facts) (all []condition) {
 	for s := range f.view.Services.All() {
-		if !s.Settings().Stopped {
-			failures := slices.Concat(f.taskConditions(s), updateConditions(s), f.slowStartConditions(s))
-			all = append(all, withoutValues(f.view, s, failures)...)
-			all = append(all, f.routeConditions(s)...)
-		}
-		if name := s.Spec.Name; s.Followed != nil && s.Followed.Problem != "" {
-			all = append(
-				all,
-				condition{
-					Alert: alert(kindFollow, name, "automatic image updates of service "+name+" are failing", s.Followed.Problem, "explain "+name),
-					grace: followGrace,
-				},
-			)
-		}
+		all = append(all, ofStack(orchestrator.StackOf(f.view, s.Spec.Labels), f.serviceConditions(s))...)
 	}
 	for stack := range f.view.Deployments.Keys(store.ByStack) {
 		if g, ok := f.view.GitStacks.One(store.ByName, stack); ok && g.PreviewOf != "" {
 			continue // The commit status tells the author of the branch.
 		}
-		all = append(all, deploymentConditions(f.view, deployments.Last(f.view, stack))...)
-		all = append(all, f.watchConditions(deployments.Last(f.view, stack))...)
+		last := deployments.Last(f.view, stack)
+		all = append(all, ofStack(stack, append(deploymentConditions(f.view, last), f.watchConditions(last)...))...)
 	}
 	for g := range f.view.GitStacks.All() {
-		all = append(all, repositoryConditions(g)...)
+		all = append(all, ofStack(g.Stack, repositoryConditions(g))...)
 	}
 	for n := range f.view.Nodes.All() {
 		all = append(all, f.selfTestConditions(n)...)
 		all = append(all, f.nodeConditions(n)...)
+		all = append(all, f.nodeMemoryConditions(n)...)
 		all = append(all, f.hungMountConditions(n)...)
 	}
 	if c := f.view.Cluster(); c != nil && c.Maintenance.NeedsAttention() {
@@ -118,31 +113,27 @@ func conditions(f facts) (all []condition) {
 		failure := alert(kindMaintenance, kind, "the "+kind+" of nodes has failed", c.Maintenance.Message, "swarm maintenance")
 		all = append(all, condition{Alert: failure})
 	}
-	for _, c := range f.certificates {
-		if c.NeedsSetup {
-			continue
-		}
-		// A new leader does not know of a certificate problem until it has tried a renewal itself. The alert
-		// is therefore resolved only when the certificate is healthy.
-		inOrder := c.Source != acme.FromCluster && c.Until.Sub(f.now) > c.Until.Sub(c.Since)/3
-		if c.Problem != "" || !inOrder {
-			all = append(
-				all,
-				condition{
-					Alert:   alert(kindCertificate, c.Name, "the certificate of "+c.Name+" cannot be obtained or renewed", c.Problem, "http ls"),
-					lingers: c.Problem == "",
-				},
-			)
-		}
-	}
+	all = append(all, f.certificateConditions()...)
 	for _, v := range volumeapi.In(f.view) {
-		all = append(all, f.volumeConditions(v)...)
+		all = append(all, ofStack(v.Stack, f.volumeConditions(v))...)
 	}
 	for t := range f.view.FullBackupTargets.All() {
 		all = append(all, f.fullBackupConditions(t.Status())...)
 		all = append(all, verificationConditions(t.Status())...)
 	}
-	return slices.DeleteFunc(all, func(c condition) bool { return isAboutVerificationCopy(f.view, c) })
+	return slices.DeleteFunc(all, func(c condition) bool { return isVerificationCopy(f.view, c.Name) })
+}
+
+func (f facts) serviceConditions(s *api.Service) (all []condition) {
+	if !s.Settings().Stopped {
+		failures := slices.Concat(f.taskConditions(s), updateConditions(s), f.slowStartConditions(s))
+		all = slices.Concat(withoutValues(f.view, s, failures), f.memoryConditions(s), f.routeConditions(s))
+	}
+	if name := s.Spec.Name; s.Followed != nil && s.Followed.Problem != "" {
+		failure := alert(kindFollow, name, "automatic image updates of service "+name+" are failing", s.Followed.Problem, "explain "+name)
+		all = append(all, condition{Alert: failure, grace: followGrace})
+	}
+	return all
 }
 
 // maxReason limits the length of an alert's reason, so that messages stay within the size limits of all receivers.

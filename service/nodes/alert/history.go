@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
@@ -14,7 +15,7 @@ import (
 const (
 	// maxHistory limits the alerts in the history of a receiver.
 	maxHistory = 50
-	// listDisksTimeout is how long a request for the list of alerts waits for the disk usage of the nodes.
+	// listDisksTimeout is how long a request for the list of alerts waits for the disk and memory usage of the nodes.
 	listDisksTimeout = 2 * time.Second
 )
 
@@ -44,17 +45,14 @@ func recorded(before []api.AlertRecord, firing, resolved []api.Alert, now time.T
 func (w Watcher) Alerts(ctx context.Context) api.AlertList {
 	ctx, cancel := context.WithTimeout(ctx, listDisksTimeout)
 	defer cancel()
-	f := facts{disks: w.Disks(ctx), view: w.Control.View(), now: time.Now()}
-	if w.Control.Certificates != nil {
-		f.certificates = w.Control.Certificates.Status()
-	}
-	// All receivers get the same alerts, so the oldest receiver has the longest history.
-	var oldest *api.Receiver
-	for r := range f.view.Receivers.All() {
-		if r.Type != api.ReceiverHeartbeat && (oldest == nil || r.CreatedAt.Before(oldest.CreatedAt)) {
-			oldest = r
-		}
-	}
+	var f facts
+	var asking sync.WaitGroup
+	asking.Go(func() { f.memory = readMemory(ctx, w.Control) })
+	f.disks = w.Disks(ctx)
+	asking.Wait()
+	f.view, f.now = w.Control.View(), time.Now()
+	f.readRoutes(w.Control)
+	oldest := oldestComplete(f.view)
 	known := cmp.Or(w.Control.UnsentAlerts.Load(), &api.Receiver{})
 	if oldest != nil {
 		known = &api.Receiver{Open: oldest.Open, History: slices.Concat(known.History, oldest.History)}
@@ -69,7 +67,7 @@ func (w Watcher) Alerts(ctx context.Context) api.AlertList {
 }
 
 func isAboutNodes(a api.Alert) bool {
-	return slices.Contains([]string{kindNode, kindFlapping, kindClone, kindDisk, kindEngine, kindPort, kindMaintenance}, a.Kind)
+	return slices.Contains([]string{kindNode, kindNodeMemory, kindFlapping, kindClone, kindDisk, kindEngine, kindPort, kindMaintenance}, a.Kind)
 }
 
 // listAlerts combines the present conditions with what was reported to a receiver.

@@ -143,4 +143,4 @@ func noteFor(m api.AlertMessage) api.AlertMessage {
 	return api.AlertMessage{ID: m.ID + "-note", At: m.At, Lost: m.Lost + 1, Done: m.Done}
 }
 
-func isNote(m api.AlertMessage) bool { return len(m.Firing)+len(m.Resolved) == 0 }
+func isNote(m api.AlertMessage) bool { return len(m.Firing)+len(m.Resolved)+len(m.Deployed) == 0 }

@@ -31,7 +31,7 @@ const (
 func Add(ctx context.Context, c *control.Control, r api.ReceiverRequest) (api.ReceiverSummary, error) {
 	spec := r.ReceiverSpec
 	spec.Name = cmp.Or(spec.Name, string(spec.Type))
-	if err := cmp.Or(validate(&spec), mayAdd(c.View(), spec)); err != nil {
+	if err := cmp.Or(validate(&spec), validateLimits(&spec), mayAdd(c.View(), spec)); err != nil {
 		return api.ReceiverSummary{}, err
 	}
 	if !r.NoTest {
@@ -56,7 +56,7 @@ func mayAdd(v *store.View, r api.ReceiverSpec) error {
 	if v.Receivers.Len() >= maxReceivers {
 		return control.Invalid("a swarm can have at most %d alert receivers: remove a receiver first", maxReceivers)
 	}
-	return nil
+	return checkLimitsAreKept(v, r.ReceiverLimits)
 }
 
 // validate checks an alert receiver and fills in its defaults. The errors never quote the receiver's URL.
@@ -215,7 +215,7 @@ func In(v *store.View) []api.ReceiverSummary {
 
 func summary(r *api.Receiver) api.ReceiverSummary {
 	s := api.ReceiverSummary{Name: r.Name, Type: r.Type, To: r.To, Open: len(r.Open), Waiting: len(r.Queue), SentAt: r.SentAt, Problem: r.Problem}
-	s.Every = r.Every
+	s.Every, s.ReceiverLimits = r.Every, r.ReceiverLimits
 	if s.Problem == "" && len(r.Refused) > 0 {
 		s.Problem = describeRefused(r.Refused)
 		s.Partial = len(r.Refused) < len(recipientsOf(r.ReceiverSpec))

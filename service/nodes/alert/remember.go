@@ -8,7 +8,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
-// remember keeps a history of alerts in memory while there is no receiver to store it with. It costs a healthy, idle
+// remember keeps a history of alerts in memory while no receiver gets all problems. It costs a healthy, idle
 // cluster nothing: it checks only after a change or during a problem, and does not ask nodes for their disk usage.
 func (w Watcher) remember(ctx context.Context) {
 	c, t := w.Control, newTracker(time.Now())
@@ -29,9 +29,7 @@ func (w Watcher) remember(ctx context.Context) {
 		case <-again:
 		}
 		f := facts{view: c.View(), now: time.Now()}
-		if c.Certificates != nil {
-			f.certificates = c.Certificates.Status()
-		}
+		f.readRoutes(c)
 		t.observe(conditions(f), f.now)
 		if next := t.queueChanges(unsent, f.now, ""); next != nil {
 			unsent = &api.Receiver{Open: next.Open, History: next.History}

@@ -31,6 +31,12 @@ func formatAlertMessage(title string, m api.AlertMessage) (subject, body string)
 	if m.MoreResolved > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more problems are resolved", m.MoreResolved))
 	}
+	for _, d := range m.Deployed {
+		lines = append(lines, deployedLines(d)...)
+	}
+	if m.MoreDeployed > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more deployments have succeeded", m.MoreDeployed))
+	}
 	if m.Lost > 0 {
 		lines = append(lines, fmt.Sprintf("%d earlier messages could not be delivered", m.Lost))
 	}
@@ -40,6 +46,8 @@ func formatAlertMessage(title string, m api.AlertMessage) (subject, body string)
 		subject = m.Firing[0].Summary
 	case len(m.Resolved) > 0:
 		subject, others = "over: "+m.Resolved[0].Summary, len(m.Resolved)+m.MoreResolved-1
+	case len(m.Deployed) > 0:
+		subject, others = summarizeDeployed(m.Deployed[0]), len(m.Deployed)+m.MoreDeployed-1
 	case !m.Test:
 		subject, lines = "an alert message was refused by the receiver", append(lines, `"shoal doctor" and "shoal ui" show what is wrong`)
 	default:
@@ -60,11 +68,15 @@ func formatAlertMessage(title string, m api.AlertMessage) (subject, body string)
 // only if a single alert is too long.
 func formatAlertMessageWithin(title string, m api.AlertMessage, fits func(subject, body string) bool) (subject, body string) {
 	subject, body = formatAlertMessage(title, m)
-	for !fits(subject, body) && len(m.Firing)+len(m.Resolved) > 1 {
-		if len(m.Resolved) > 0 {
+	for !fits(subject, body) && len(m.Firing)+len(m.Resolved)+len(m.Deployed) > 1 {
+		switch {
+		case len(m.Deployed) > 0:
+			m.Deployed = m.Deployed[:len(m.Deployed)-1]
+			m.MoreDeployed++
+		case len(m.Resolved) > 0:
 			m.Resolved = m.Resolved[:len(m.Resolved)-1]
 			m.MoreResolved++
-		} else {
+		default:
 			m.Firing = m.Firing[:len(m.Firing)-1]
 			m.MoreFiring++
 		}

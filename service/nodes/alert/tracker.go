@@ -31,6 +31,8 @@ type tracker struct {
 	present []condition
 	since   map[subject]time.Time // when each current condition that may trigger an alert was first observed
 	seen    map[subject]time.Time // when each condition was last observed
+	// deployed has the recent successful deployments, if any receiver asks for them.
+	deployed []api.Deployed
 }
 
 func newTracker(now time.Time) *tracker {
@@ -75,6 +77,9 @@ func (t *tracker) queueChanges(r *api.Receiver, now time.Time, id string) *api.R
 		}
 	}
 	for _, c := range t.present {
+		if !selects(r.ReceiverLimits, c.Kind, c.stacks...) {
+			continue
+		}
 		s := subjectOf(c.Alert)
 		i, known := told[s]
 		if c.lingers || now.Sub(t.since[s]) < c.grace || !c.happened.IsZero() && c.happened.Before(r.CreatedAt) ||
@@ -90,15 +95,17 @@ func (t *tracker) queueChanges(r *api.Receiver, now time.Time, id string) *api.R
 			told[s], open = len(open), append(open, c.Alert)
 		}
 	}
-	if len(firing)+len(resolved) == 0 {
+	deployed, announced := unannounced(r, t.deployed)
+	if len(firing)+len(resolved)+len(deployed) == 0 {
 		return nil
 	}
 	history := recorded(r.History, firing, resolved, now.UTC())
 	m := api.AlertMessage{ID: id, At: now.UTC()}
 	m.Firing, m.MoreFiring = listed(firing)
 	m.Resolved, m.MoreResolved = listed(resolved)
+	m.Deployed, m.MoreDeployed = deployed[:min(len(deployed), maxListed)], max(0, len(deployed)-maxListed)
 	next := api.Clone(r)
-	next.History = history
+	next.History, next.Announced = history, announced
 	next.Open, next.QueuedAt, next.Queue = open, m.At, append(slices.Clone(r.Queue), m)
 	if len(next.Queue) > maxQueue { // Drop the second message, because the first message may be in the process of being sent.
 		next.Queue[2].Lost += 1 + next.Queue[1].Lost

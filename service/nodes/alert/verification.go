@@ -26,10 +26,10 @@ func verificationConditions(target api.FullBackupStatus) (all []condition) {
 	return all
 }
 
-// isAboutVerificationCopy reports whether a condition concerns the temporary copy of a verification, which has its own alert.
-func isAboutVerificationCopy(v *store.View, c condition) bool {
+// isVerificationCopy reports whether a stack or an object belongs to the temporary copy of a verification, which has its own alert.
+func isVerificationCopy(v *store.View, name string) bool {
 	for t := range v.FullBackupTargets.All() {
-		if t.Verification != nil && t.Verification.Copy != "" && strings.HasPrefix(c.Name+"_", t.Verification.Copy+"_") {
+		if t.Verification != nil && t.Verification.Copy != "" && strings.HasPrefix(name+"_", t.Verification.Copy+"_") {
 			return true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/health"
 )
@@ -90,7 +91,11 @@ func (f facts) hungMountConditions(n *api.Node) (all []condition) {
 	for _, name := range n.HungMounts {
 		node := control.NodeName(f.view, n.ID)
 		hung := alert(kindVolume, name+" on "+node, api.DescribeHungMount(name, node), api.HungMountRemedy, "volume ls")
-		all = append(all, condition{Alert: hung, grace: hungGrace})
+		c := condition{Alert: hung, grace: hungGrace}
+		if v, ok := f.view.Volumes.One(store.ByName, name); ok {
+			c.stacks = []string{v.Labels[api.StackLabel]}
+		}
+		all = append(all, c)
 	}
 	return all
 }

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -19,7 +20,7 @@ const (
 	// more than 1/checkIntervalFactor (a fiftieth) of the time.
 	checkInterval       = 5 * time.Second
 	checkIntervalFactor = 50
-	// diskEvery is how often the nodes are asked for their disk usage.
+	// diskEvery is how often the nodes are asked for their disk and memory usage.
 	diskEvery = time.Minute
 )
 
@@ -64,7 +65,7 @@ func (w Watcher) Run(ctx context.Context) error {
 			wanted[destination{}] = w.watch
 			wanted[to] = func(ctx context.Context) { w.deliver(ctx, r.ID) }
 		}
-		if wanted[destination{}] == nil {
+		if oldestComplete(v) == nil {
 			wanted[destination{inMemory: true}] = w.remember
 		}
 		workers.Retain(func(to destination) bool { return wanted[to] != nil })
@@ -85,16 +86,19 @@ func (w Watcher) watch(ctx context.Context) {
 			f.disks = w.Disks(ctx)
 			if len(f.disks) > 0 {
 				asked = time.Now()
+				f.memory = readMemory(ctx, c)
 				f.selfTests = runSelfTests(ctx, c, f.selfTests, asked)
 			}
 		}
 		f.view, f.now = c.View(), time.Now()
-		if c.Certificates != nil {
-			f.certificates = c.Certificates.Status()
-		}
+		f.readRoutes(c)
 		t.observe(conditions(f), f.now)
+		t.deployed = nil
+		if slices.ContainsFunc(In(f.view), func(r api.ReceiverSummary) bool { return matchesAny(r.Kinds, kindDeployed) }) {
+			t.deployed = f.recentlyDeployed()
+		}
 		took := time.Since(f.now)
-		f.view = nil // Release the store view, because it would keep old objects in memory.
+		f.view, f.routesByStack = nil, nil // Release the store view, because it would keep old objects in memory.
 		for r := range c.View().Receivers.All() {
 			if r.Type != api.ReceiverHeartbeat {
 				w.update(ctx, r.ID, func(r *api.Receiver) *api.Receiver { return t.queueChanges(r, f.now, api.NewID()) })

@@ -109,6 +109,9 @@ func (w *world) expect(wait time.Duration, want ...string) (got []api.AlertMessa
 		for _, a := range m.Resolved {
 			parts = append(parts, "-"+a.Kind+" "+a.Name)
 		}
+		for _, d := range m.Deployed {
+			parts = append(parts, "deployed "+d.Stack)
+		}
 		short = append(short, strings.Join(parts, ", "))
 	}
 	if !slices.Equal(short, want) {

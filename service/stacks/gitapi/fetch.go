@@ -91,6 +91,7 @@ func (f *follower) download(ctx context.Context, g *api.GitStack, from source, h
 	d.record = api.GitDeployment{
 		Given: g.Given, Asked: g.Asked, Commit: found.Hash, Subject: found.Subject, State: api.GitDeploying, StartedAt: f.Control.Now().UTC(),
 	}
+	d.record.Author = found.Author
 	d.record.Rollbacks = strings.Join(slices.Sorted(maps.Values(rollbacksByUsers(f.Control.View(), g.Stack))), ",")
 	d.setUnfetched(found.Unfetched, g.Live)
 	switch {
