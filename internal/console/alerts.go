@@ -4,10 +4,12 @@ import (
 	"context"
 	"html/template"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/rollout/manage"
 )
 
 // alertsEvery is how often an open page has the leader check the whole cluster.
@@ -43,6 +45,11 @@ type alertPage struct {
 	Receivers []api.ReceiverSummary
 }
 
+// HasLimitedReceiver reports whether a receiver gets only some alerts.
+func (p alertPage) HasLimitedReceiver() bool {
+	return slices.ContainsFunc(p.Receivers, api.ReceiverSummary.HasLimits)
+}
+
 func alertList(v *visit) (any, error) {
 	receivers, err := v.cluster.AlertReceivers(v.Context())
 	if err != nil {
@@ -61,11 +68,11 @@ func alertList(v *visit) (any, error) {
 func alertLink(a api.Alert) string {
 	name := url.PathEscape(a.Name)
 	switch a.Kind {
-	case "crash-loop", "waiting", "update", "follow", "job":
+	case "crash-loop", "waiting", "update", "follow", "job", "memory":
 		return "services/" + name
 	case "commit", "repository":
 		return "stacks/" + name
-	case "node", "flapping", "clone", "disk":
+	case "node", "flapping", "clone", "disk", "node-memory":
 		return "nodes/" + name
 	case "backup", "backup-incomplete", "backup-prune", "backup-shrunk", "copy", "volume", "failover":
 		return "volumes/" + name
@@ -92,9 +99,12 @@ func addReceiver(ctx context.Context, o *operation) error {
 		}
 		spec.Every = every
 	}
+	if spec.Type != api.ReceiverHeartbeat {
+		spec.Stacks, spec.Kinds = o.listField("stacks"), o.listField("kinds")
+	}
 	spec.Title = o.field("title")
 	spec.Secret = secret.New(o.form.Get("secret"))
-	added, err := o.Cluster.AddAlertReceiver(ctx, api.ReceiverRequest{ReceiverSpec: spec, NoTest: o.form.Has("no-test")})
+	added, err := manage.AddReceiver(ctx, o.Cluster, api.ReceiverRequest{ReceiverSpec: spec, NoTest: o.form.Has("no-test")})
 	return o.report("Receiver "+added.Name+" was added.", err)
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/parse"
 )
 
@@ -112,6 +113,9 @@ func (q logQuery) Filtered() bool { return q.search != nil || q.least > debugLev
 // nodeFilter returns a pattern with which the nodes leave out most lines that do not match. It is only the longest
 // word of the search text, because the nodes see color codes between words, which the page ignores.
 func (q logQuery) nodeFilter() string {
+	if api.IsRequestID(q.Text) {
+		return "(?i)" + q.Text // Only the whole ID finds the request in the access log.
+	}
 	longest := ""
 	for word := range strings.FieldsFuncSeq(q.Text, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }) {
 		if len(word) > len(longest) {

@@ -135,7 +135,7 @@ func (r *logReader) request(message string, stderr bool) {
 		Status                     int
 		Bytes                      int64
 		Seconds                    float64
-		Task, Problem              string
+		ID, Task, Problem          string
 	}
 	if stderr || json.Unmarshal([]byte(message), &q) != nil {
 		r.done(logEntry{at: time.Now(), err: stderr, text: message, level: warnLevel})
@@ -146,17 +146,23 @@ func (r *logReader) request(message string, stderr bool) {
 		took = took.Round(time.Millisecond)
 	}
 	text := fmt.Sprintf("%s %s%s  %d  %s  %s  from %s", q.Method, q.Host, q.Path, q.Status, took, units.HumanSize(float64(q.Bytes)), q.Client)
+	if q.ID != "" {
+		text += "  id=" + q.ID
+	}
 	if q.Problem != "" {
 		text += "  " + q.Problem
 	}
-	e := logEntry{at: q.Time, task: q.Task, text: text, level: infoLevel}
+	r.done(logEntry{at: q.Time, task: q.Task, text: text, level: levelOfStatus(q.Status)})
+}
+
+func levelOfStatus(status int) level {
 	switch {
-	case q.Status >= 500:
-		e.level = errorLevel
-	case q.Status >= 400, q.Status == 0:
-		e.level = warnLevel
+	case status >= 500:
+		return errorLevel
+	case status >= 400, status == 0:
+		return warnLevel
 	}
-	r.done(e)
+	return infoLevel
 }
 
 // lastLines keeps the newest lines of a log.

@@ -132,7 +132,7 @@ func (p *logPage) Command() string {
 	case p.Service == "":
 		return ""
 	case p.Requests:
-		return "shoal service logs --access --follow " + shellWord(p.Service)
+		return "shoal logs --access --follow " + shellWord(p.Service)
 	}
 	return "shoal service logs --follow " + shellWord(cmp.Or(p.Task, p.Service))
 }

@@ -107,7 +107,7 @@ type storedLines struct {
 func (q logQuery) scanStored(body io.Reader) (storedLines, error) {
 	found := storedLines{lastLines: lastLines{most: maxLogLines}, taskNames: map[string]string{}}
 	for in := json.NewDecoder(body); ; {
-		var l api.LogLine
+		var l api.LogEntry
 		switch err := in.Decode(&l); {
 		case errors.Is(err, io.EOF):
 			found.cut()
@@ -124,7 +124,11 @@ func (q logQuery) scanStored(body io.Reader) (storedLines, error) {
 			found.scanned++
 			found.oldest = cmp.Or(found.oldest, l.Time)
 			found.taskNames[l.TaskID] = l.Task
-			if e := (logEntry{at: l.Time, task: l.TaskID, err: l.Stream == api.LogStderr, text: l.Text}); q.match(&e) {
+			e := logEntry{at: l.Time, task: l.TaskID, err: l.Stream == api.LogStderr, text: l.Text}
+			if l.Request != nil {
+				e.level = levelOfStatus(l.Request.Status)
+			}
+			if q.match(&e) {
 				found.add(e)
 			}
 		}

@@ -27,7 +27,8 @@ type routeListPage struct {
 	Troubled int
 	Worst    api.Condition // Worst is the worst condition among all routes.
 	// Next is the certificate that expires first.
-	Next *api.RouteCertificate
+	Next     *api.RouteCertificate
+	Requests slowAnswer[notableRequests]
 }
 
 func httpRoutes(v *visit) (any, error) {
@@ -56,6 +57,7 @@ func httpRoutes(v *visit) (any, error) {
 	page.excerpt = search(v, all, func(r routeRow) string {
 		return strings.Join(append(r.Problems, r.Service, r.Name, r.Rule), " ")
 	})
+	page.Requests = v.notableRequests(page.excerpt)
 	return page, nil
 }
 
