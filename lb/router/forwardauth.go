@@ -107,7 +107,7 @@ func newAuthRequest(x *exchange, a *route.ForwardAuth, to *url.URL, body []byte)
 			}
 		}
 		for name, v := range x.r.Header {
-			if strings.HasPrefix(name, "X-Forwarded-") {
+			if strings.HasPrefix(name, "X-Forwarded-") || name == requestIDHeader {
 				h[name] = v
 			}
 		}

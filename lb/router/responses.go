@@ -36,6 +36,8 @@ type responses struct {
 	errorsInRow atomic.Uint32
 	// lastError and outageEnd are in Unix nanoseconds. outageEnd is the first success after the last outage.
 	lastError, outageEnd atomic.Int64
+	// hasRelapsed is set if the last two outages ended within a minute. A success then proves no recovery.
+	hasRelapsed atomic.Bool
 }
 
 func periodOf(at time.Time) int64 { return at.UnixNano() / int64(periodLength) }
@@ -52,7 +54,8 @@ func (r *responses) add(at time.Time, status int, regression bool) {
 	}
 	c.requests.Add(1)
 	if status < http.StatusBadRequest && r.errorsInRow.Load() > 0 && r.errorsInRow.Swap(0) >= outageErrors {
-		r.outageEnd.Store(at.UnixNano())
+		earlierEnd := time.Unix(0, r.outageEnd.Swap(at.UnixNano()))
+		r.hasRelapsed.Store(at.Sub(earlierEnd) < periods*periodLength)
 	}
 	if status < http.StatusInternalServerError {
 		return
@@ -91,7 +94,7 @@ func (r *responses) addTo(sum *api.Responses, now time.Time) {
 	}
 	lastError, outageEnd := r.lastError.Load(), r.outageEnd.Load()
 	sum.SinceError = time.Duration(max(0, now.UnixNano()-lastError))
-	if outageEnd > lastError {
+	if outageEnd > lastError && !r.hasRelapsed.Load() {
 		sum.SinceOutage = time.Duration(max(0, now.UnixNano()-outageEnd))
 	}
 }

@@ -40,6 +40,7 @@ func TestEndOfAnOutage(t *testing.T) {
 		"successes after an outage":    {[]int{200, 503, 503, 503, 503, 503, 200, 302}, 2 * time.Second},
 		"a missing page is no success": {[]int{503, 503, 503, 503, 503, 404}, 0},
 		"another error":                {[]int{503, 503, 503, 503, 503, 200, 500}, 0},
+		"a second outage":              {[]int{500, 500, 500, 500, 500, 200, 500, 500, 500, 500, 500, 200}, 0},
 		"only some requests fail":      {[]int{500, 500, 500, 200, 500, 500, 500, 200}, 0},
 	} {
 		var r responses

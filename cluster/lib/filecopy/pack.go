@@ -32,6 +32,7 @@ const setIDBits = 0o6000
 // Pack writes a local file or directory as an archive whose top entry has the given name. It follows no symbolic links.
 func Pack(to io.Writer, source, name string, o Options) error {
 	out := tar.NewWriter(to)
+	buffer := make([]byte, bulk.BlockSize)
 	err := filepath.Walk(source, func(file string, info fs.FileInfo, err error) error {
 		if err != nil {
 			return err
@@ -49,7 +50,7 @@ func Pack(to io.Writer, source, name string, o Options) error {
 			return err
 		}
 		h.Name = path.Join(name, filepath.ToSlash(relative))
-		return packEntry(out, h, file)
+		return packEntry(out, h, file, buffer)
 	})
 	if err != nil {
 		return err
@@ -84,7 +85,7 @@ func headerOf(file string, info fs.FileInfo, o Options) (h *tar.Header, err erro
 	return h, nil
 }
 
-func packEntry(out *tar.Writer, h *tar.Header, file string) error {
+func packEntry(out *tar.Writer, h *tar.Header, file string, buffer []byte) error {
 	if h.Typeflag != tar.TypeReg {
 		return out.WriteHeader(h)
 	}
@@ -97,9 +98,8 @@ func packEntry(out *tar.Writer, h *tar.Header, file string) error {
 	if err := out.WriteHeader(h); err != nil {
 		return err
 	}
-	rest := &io.LimitedReader{R: content, N: h.Size}
-	err = bulk.Copy(out, rest)
-	if err == nil && rest.N > 0 {
+	copied, err := io.CopyBuffer(out, io.LimitReader(content, h.Size), buffer)
+	if err == nil && copied < h.Size {
 		err = errors.New("the file has become shorter")
 	}
 	if err != nil {

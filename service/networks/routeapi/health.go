@@ -28,10 +28,10 @@ func Health(v *store.View, s *api.Service) health.Routes {
 const (
 	// trafficEvery is the interval at which the leader asks the nodes for the responses of routes.
 	// updateTrafficEvery applies while a service with routes is updated, whose monitor period is short. It also applies
-	// while a route has errors and for afterErrors, so that both its recovery and a relapse show at once.
+	// for afterErrors once a route has begun or ceased to fail, so that both its recovery and a relapse show at once.
 	trafficEvery       = 10 * time.Second
 	updateTrafficEvery = time.Second
-	afterErrors        = time.Minute
+	afterErrors        = 5 * time.Minute
 )
 
 // WatchTraffic records in each service whether its routes answer mostly with errors. It runs while this manager
@@ -41,23 +41,25 @@ func WatchTraffic(ctx context.Context, c *control.Control) error {
 		return nil
 	}
 	var (
-		seen                      *store.View
-		routed, updating, failing bool
-		askedAt, failedAt         time.Time
+		seen               *store.View
+		routed, updating   bool
+		failing            int
+		askedAt, changedAt time.Time
 	)
 	services := c.Store.Watch(api.KindService)
 	defer services.Close()
 	for ctx.Err() == nil {
 		services.Take()
 		wasUpdating := updating // Ask once more after an update, because a webhook may be waiting for its result.
+		wereFailing := failing
 		if v := c.View(); v != seen {
 			seen = v
 			routed, updating, failing = hasRoutes(v)
 		}
-		if failing {
-			failedAt = time.Now()
+		if failing != wereFailing {
+			changedAt = time.Now()
 		}
-		isUrgent := updating || routed && time.Since(failedAt) < afterErrors
+		isUrgent := updating || routed && time.Since(changedAt) < afterErrors
 		isDue := !time.Now().Truncate(trafficEvery).Equal(askedAt.Truncate(trafficEvery))
 		if routed && (isUrgent || wasUpdating || isDue) {
 			askedAt = time.Now()
@@ -82,11 +84,14 @@ func WatchTraffic(ctx context.Context, c *control.Control) error {
 }
 
 // hasRoutes reports whether any service has routes or a record of errors to remove, whether such a service is being updated,
-// and whether any has such a record.
-func hasRoutes(v *store.View) (routed, updating, failing bool) {
+// and how many have such a record.
+func hasRoutes(v *store.View) (routed, updating bool, failing int) {
 	for s := range v.Services.All() {
 		if s.Spec.Labels[api.HTTPLabel] != "" || s.RouteErrors != nil {
-			routed, updating, failing = true, updating || isUpdating(s), failing || s.RouteErrors != nil
+			routed, updating = true, updating || isUpdating(s)
+		}
+		if s.RouteErrors != nil {
+			failing++
 		}
 	}
 	return routed, updating, failing

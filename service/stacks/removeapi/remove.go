@@ -25,8 +25,9 @@ import (
 	"github.com/shoal-cluster/shoal/service/stacks/releaseapi"
 )
 
-// answerWithin is how long a request waits for a removal to make progress.
-const answerWithin = 10 * time.Second
+// answerWithin is how long a request waits for a removal to make progress. It is no divisor of the usual grace periods,
+// because a kill between two requests gets no advice.
+const answerWithin = 8 * time.Second
 
 // Feature returns the endpoint that removes stacks.
 func Feature() feature.Feature {
