@@ -3,7 +3,6 @@
 package access
 
 import (
-	"strings"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -29,6 +28,8 @@ type Caller struct {
 	// ID is the token's ID, the certificate's serial number, or the user's subject at the OpenID Connect provider.
 	ID   string `json:",omitempty"`
 	Name string // Name is the display name: the name of the token, certificate or local user, or an email address.
+	// Person is the name that a client on the socket has reported for its user; see api.PersonHeader.
+	Person string `json:",omitempty"`
 	// SecretFingerprint identifies the token secret that the caller presented. Managers that run earlier
 	// releases send an empty fingerprint, which matches any secret.
 	SecretFingerprint string `json:",omitempty"`
@@ -58,13 +59,15 @@ func (c Caller) Requester() *api.Requester {
 	if c.Means == "" {
 		return nil
 	}
-	return &api.Requester{Means: string(c.Means), ID: c.ID, Name: c.Name, Issuer: c.Issuer, Groups: c.Groups, Claims: c.Claims}
+	return &api.Requester{Means: string(c.Means), ID: c.ID, Name: c.Name, Person: c.Person, Issuer: c.Issuer, Groups: c.Groups, Claims: c.Claims}
 }
 
 // OnBehalfOf returns the caller who requested a service, for actions that the cluster later performs on that
 // service on the caller's behalf.
 func OnBehalfOf(r *api.Requester) Caller {
-	return Caller{Means: Means(r.Means), ID: r.ID, Name: r.Name, Issuer: r.Issuer, Groups: r.Groups, Claims: r.Claims, OnBehalf: true}
+	return Caller{
+		Means: Means(r.Means), ID: r.ID, Name: r.Name, Person: r.Person, Issuer: r.Issuer, Groups: r.Groups, Claims: r.Claims, OnBehalf: true,
+	}
 }
 
 // String returns the caller for messages and logs, such as "token ci from 192.0.2.7".
@@ -72,7 +75,7 @@ func (c Caller) String() string {
 	if c.Means == "" {
 		return "the cluster"
 	}
-	text := strings.TrimSpace(string(c.Means) + " " + c.Name)
+	text := api.DescribeCaller(string(c.Means), c.Name, c.Person)
 	if c.From != "" {
 		text += " from " + c.From
 	}
@@ -83,7 +86,7 @@ func (c Caller) String() string {
 // the object, and action is what the caller does.
 func (c Caller) Entry(action, kind, name string) api.AuditEntry {
 	return api.AuditEntry{
-		Means: string(c.Means), User: c.Name, Credential: c.ID, From: c.From, Node: c.Node, OnBehalf: c.OnBehalf,
+		Means: string(c.Means), User: c.Name, Person: c.Person, Credential: c.ID, From: c.From, Node: c.Node, OnBehalf: c.OnBehalf,
 		Action: action, Kind: kind, Name: name,
 	}
 }

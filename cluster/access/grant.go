@@ -24,10 +24,14 @@ const (
 	PortForward Verb = "port-forward"
 	// Reveal allows reading the values of variables. Read allows only reading their names.
 	Reveal Verb = "reveal"
+	// ListBackups allows seeing which backups the data of a stack has. The wildcard does not include it.
+	ListBackups Verb = "list-backups"
 )
 
 // Verbs returns all verbs.
-func Verbs() []Verb { return []Verb{Read, Create, Update, Remove, Exec, PortForward, Reveal} }
+func Verbs() []Verb {
+	return []Verb{Read, Create, Update, Remove, Exec, PortForward, Reveal, ListBackups}
+}
 
 // Kind is the type of object that a request acts on, for access control.
 type Kind string
@@ -71,18 +75,23 @@ const all = "*"
 const (
 	View   = "view"
 	Deploy = "deploy"
-	Admin  = "admin"
+	// Developer is the only built-in role that a custom role can replace, because custom roles of this name are older.
+	Developer = "developer"
+	Admin     = "admin"
 )
 
 // BuiltIn returns the roles that every cluster has.
 func BuiltIn() []api.Role {
 	read := api.Rule{Verbs: []string{string(Read)}, Kinds: []string{all}}
+	deploy := api.Rule{
+		Verbs: []string{string(Create), string(Update), string(Remove)},
+		Kinds: []string{string(Services), string(Secrets), string(Configs), string(Variables), string(Networks)},
+	}
+	debug := api.Rule{Verbs: []string{string(Exec), string(PortForward), string(ListBackups)}, Kinds: []string{string(Services)}}
 	return []api.Role{
 		{Name: View, Rules: []api.Rule{read}},
-		{Name: Deploy, Rules: []api.Rule{read, {
-			Verbs: []string{string(Create), string(Update), string(Remove)},
-			Kinds: []string{string(Services), string(Secrets), string(Configs), string(Variables), string(Networks)},
-		}}},
+		{Name: Deploy, Rules: []api.Rule{read, deploy}},
+		{Name: Developer, Rules: []api.Rule{read, deploy, debug}},
 		{Name: Admin, Rules: []api.Rule{{Verbs: []string{all}, Kinds: []string{all}}}, Allow: []string{all}},
 	}
 }
@@ -187,7 +196,7 @@ func (g *Grant) May(v Verb, k Kind, stack string) bool {
 	}
 	of := api.Stack{Name: stack, PreviewOf: g.previews[stack]}
 	return slices.ContainsFunc(g.Rules, func(r api.Rule) bool {
-		return covers(r.Verbs, string(v)) && covers(r.Kinds, string(k)) && reaches(v, k, r.Stacks, of) && reaches(v, k, g.Stacks, of)
+		return g.hasVerb(r, v) && covers(r.Kinds, string(k)) && reaches(v, k, r.Stacks, of) && reaches(v, k, g.Stacks, of)
 	})
 }
 
@@ -294,7 +303,7 @@ func (g *Grant) Somewhere(v Verb, k Kind) bool {
 	}
 	return g == nil || slices.ContainsFunc(g.Rules, func(r api.Rule) bool {
 		limited := len(r.Stacks)+len(g.Stacks) > 0
-		return covers(r.Verbs, string(v)) && covers(r.Kinds, string(k)) && (!limited || k.inStacks() && (v == Read || k != Quotas) || v == Read && k.shared())
+		return g.hasVerb(r, v) && covers(r.Kinds, string(k)) && (!limited || k.inStacks() && (v == Read || k != Quotas) || v == Read && k.shared())
 	})
 }
 
@@ -304,7 +313,7 @@ func (g *Grant) Everywhere(v Verb, k Kind) bool {
 		return g.has(func(one *Grant) bool { return one.Everywhere(v, k) })
 	}
 	return g == nil || len(g.Stacks) == 0 && slices.ContainsFunc(g.Rules, func(r api.Rule) bool {
-		return len(r.Stacks) == 0 && covers(r.Verbs, string(v)) && covers(r.Kinds, string(k))
+		return len(r.Stacks) == 0 && g.hasVerb(r, v) && covers(r.Kinds, string(k))
 	})
 }
 
@@ -331,13 +340,21 @@ func (g *Grant) Reason(v Verb, k Kind, name, stack string) string {
 	return text
 }
 
+// hasVerb reports whether one of the grant's rules includes a verb.
+func (g *Grant) hasVerb(r api.Rule, v Verb) bool {
+	if v == ListBackups && !g.Everything() {
+		return slices.Contains(r.Verbs, string(v))
+	}
+	return covers(r.Verbs, string(v))
+}
+
 func covers(list []string, word string) bool {
 	return slices.Contains(list, all) || slices.Contains(list, word)
 }
 
 // CheckRole validates a custom role that an administrator has defined.
 func CheckRole(r *api.Role) error {
-	if slices.ContainsFunc(BuiltIn(), func(b api.Role) bool { return b.Name == r.Name }) {
+	if r.Name != Developer && slices.ContainsFunc(BuiltIn(), func(b api.Role) bool { return b.Name == r.Name }) {
 		return fmt.Errorf("role %s is a built-in role and cannot be changed: choose another name", r.Name)
 	}
 	if len(r.Rules) == 0 {

@@ -11,6 +11,7 @@ type AuditEntry struct {
 	// See access.Caller.
 	Means      string `json:",omitempty"`
 	User       string `json:",omitempty"`
+	Person     string `json:",omitempty"` // the unverified name from PersonHeader
 	Credential string `json:",omitempty"` // ID of the token or certificate
 	From       string `json:",omitempty"` // the client's IP address; "" for a client on the node itself
 	Node       string `json:",omitempty"` // the node that received the request

@@ -36,6 +36,10 @@ type DeploymentRequest struct {
 	Source   string   `json:",omitempty"` // Source is as in Release.
 	Checkout Checkout `json:",omitzero"`
 	Options  DeploymentOptions
+	// NamesStack is set if the user has named the stack in the command, and OnlyVariables if Stack is the result of a change
+	// of variables. Only protected stacks need them; see CheckForProtectedStack.
+	NamesStack    bool `json:",omitempty"`
+	OnlyVariables bool `json:",omitempty"`
 	// Answered must have every question of the leader's plan for a Stack, or the leader refuses the request.
 	Answered Answered `json:",omitempty"`
 	// RegistryAuth has the encoded credentials for each image. If it is nil, services keep the credentials that they have.

@@ -74,6 +74,7 @@ const (
 	ReasonNoReleases           ReasonCode = "NoReleases"           // The stack has no releases, or does not exist. Fields: Name.
 	ReasonSuperseded           ReasonCode = "Superseded"           // A later deployment, rollback or removal has taken over the stack. Fields: Name.
 	ReasonStackBusy            ReasonCode = "StackBusy"            // The deployment must wait for another deployment of the stack.
+	ReasonStackProtected       ReasonCode = "StackProtected"       // The protection of the stack does not allow the change. Fields: Name.
 	ReasonCanceled             ReasonCode = "Canceled"             // A user has canceled the deployment of the stack. Fields: Name.
 	ReasonRegistryOutage       ReasonCode = "RegistryOutage"       // A deployment was refused while a registry did not answer about a tag that it has resolved before.
 	ReasonUnanswered           ReasonCode = "Unanswered"           // The change needs an answer to a question of its dry run. Name is the question's ID. Fields: Name.

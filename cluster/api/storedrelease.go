@@ -70,6 +70,8 @@ type StoredStack struct {
 	Isolation *StackIsolation `json:",omitempty"`
 	// Maintenance stays until a user turns maintenance mode off, or runs "stack rm".
 	Maintenance *KeptMaintenance `json:",omitempty"`
+	// IsProtected stays until an administrator lifts the protection, even if the stack is removed.
+	IsProtected bool `json:",omitempty"`
 
 	// The numbers below decide between overlapping deployments; see DeploymentHeader. Last is that of the deployment that
 	// began last. Winner is the highest of a deployment that has taken over the stack.

@@ -130,6 +130,8 @@ type Requester struct {
 	Means string
 	ID    string `json:",omitempty"`
 	Name  string `json:",omitempty"`
+	// Person is the unverified name from PersonHeader.
+	Person string `json:",omitempty"`
 	// Issuer, Groups and Claims are set for a caller who logged in through an identity provider.
 	Issuer string              `json:",omitempty"`
 	Groups []string            `json:",omitempty"`

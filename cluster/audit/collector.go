@@ -203,7 +203,7 @@ const (
 
 // shorten limits the size of an audit log entry, because the entry may contain text from a client.
 func shorten(e api.AuditEntry) api.AuditEntry {
-	for _, s := range []*string{&e.Means, &e.User, &e.Credential, &e.From, &e.Node, &e.Action, &e.Kind, &e.ID, &e.Name, &e.Stack, &e.Refused} {
+	for _, s := range []*string{&e.Means, &e.User, &e.Person, &e.Credential, &e.From, &e.Node, &e.Action, &e.Kind, &e.ID, &e.Name, &e.Stack, &e.Refused} {
 		*s = cut(*s)
 	}
 	changes := make([]string, 0, min(len(e.Changes), maxChanges+1))

@@ -25,7 +25,8 @@ type Query struct {
 
 func (q *Query) matches(e *api.AuditEntry) bool {
 	return e.Number > q.After && (q.Before == 0 || e.Number < q.Before) && !e.Time.Before(q.Since) && (q.Until.IsZero() || e.Time.Before(q.Until)) &&
-		(q.User == "" || q.User == e.User) && (q.Stack == "" || q.Stack == e.Stack) && (!q.Refused || e.Refused != "")
+		(q.User == "" || q.User == e.User || q.User == e.Person) &&
+		(q.Stack == "" || q.Stack == e.Stack) && (!q.Refused || e.Refused != "")
 }
 
 // Read returns the audit log entries that match a query as lines of JSON, oldest first. It also returns the

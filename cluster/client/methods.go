@@ -673,6 +673,23 @@ func (c *Client) RemoveStack(ctx context.Context, name string, request endpoint.
 	return Call(ctx, c, endpoint.RemoveStack, name, endpoint.None{}, request)
 }
 
+// ProtectedStacks lists the names of the protected stacks.
+func (c *Client) ProtectedStacks(ctx context.Context) ([]string, error) {
+	return Call(ctx, c, endpoint.ProtectedStacks, "", endpoint.None{}, endpoint.None{})
+}
+
+// ProtectStack protects a stack from deployments by mistake, and lets only administrators remove its services or replace its data.
+func (c *Client) ProtectStack(ctx context.Context, name string) error {
+	_, err := Call(ctx, c, endpoint.ProtectStack, name, endpoint.None{}, endpoint.None{})
+	return err
+}
+
+// UnprotectStack lifts the protection of a stack.
+func (c *Client) UnprotectStack(ctx context.Context, name string) error {
+	_, err := Call(ctx, c, endpoint.UnprotectStack, name, endpoint.None{}, endpoint.None{})
+	return err
+}
+
 // DownServices lists the last specs of a stack's services that "down" has removed.
 func (c *Client) DownServices(ctx context.Context, name string) ([]swarm.ServiceSpec, error) {
 	return Call(ctx, c, endpoint.DownServices, name, endpoint.None{}, endpoint.None{})
@@ -836,7 +853,7 @@ func (c *Client) BackUpVolume(ctx context.Context, name string, request api.Back
 	return Call(ctx, c, endpoint.BackUpVolume, name, endpoint.None{}, request)
 }
 
-// VolumeBackups lists the backups of a volume.
+// VolumeBackups lists the backups of a volume; only an administrator may name a target.
 func (c *Client) VolumeBackups(ctx context.Context, name string, request api.BackupRequest) ([]api.VolumeSnapshot, error) {
 	return Call(ctx, c, endpoint.VolumeBackups, name, endpoint.None{}, request)
 }

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"net/http"
 
+	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
@@ -22,7 +23,7 @@ var (
 		Summary:     "lists the targets of full backups, with their schedules and last results",
 		Method:      http.MethodGet,
 		Path:        "/shoal/backups",
-		Rights:      Rights{Rule: Admin},
+		Rights:      May(access.ListBackups, access.Services),
 		RunsOn:      Leader,
 		AllowsStale: true,
 	})

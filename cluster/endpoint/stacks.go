@@ -56,6 +56,32 @@ var (
 		RunsOn:     Leader,
 		Repeatable: true,
 	})
+	ProtectedStacks = declare[None, None, []string](Spec{
+		Name:        "ProtectedStacks",
+		Summary:     "lists the names of the protected stacks",
+		Method:      http.MethodGet,
+		Path:        "/shoal/protected-stacks",
+		Rights:      May(access.Read, access.Services),
+		RunsOn:      Leader,
+		AllowsStale: true,
+	})
+	ProtectStack = declare[None, None, None](Spec{
+		Name:       "ProtectStack",
+		Summary:    "protects a stack from deployments by mistake, and lets only administrators remove its services or replace its data",
+		Method:     http.MethodPost,
+		Path:       "/shoal/protected-stacks/{name}",
+		Rights:     Rights{Rule: Admin},
+		RunsOn:     Leader,
+		Repeatable: true,
+	})
+	UnprotectStack = declare[None, None, None](Spec{
+		Name:    "UnprotectStack",
+		Summary: "lifts the protection of a stack",
+		Method:  http.MethodDelete,
+		Path:    "/shoal/protected-stacks/{name}",
+		Rights:  Rights{Rule: Admin},
+		RunsOn:  Leader,
+	})
 	DownServices = declare[None, None, []swarm.ServiceSpec](Spec{
 		Name:    "DownServices",
 		Summary: "lists the last specs of a stack's services that \"down\" has removed",

@@ -70,10 +70,10 @@ var (
 	})
 	VolumeBackups = declare[None, api.BackupRequest, []api.VolumeSnapshot](Spec{
 		Name:    "VolumeBackups",
-		Summary: "lists the backups of a volume",
+		Summary: "lists the backups of a volume; only an administrator may name a target",
 		Method:  http.MethodPost,
 		Path:    "/shoal/volumes/{name}/backups",
-		Rights:  Rights{Rule: Admin},
+		Rights:  May(access.ListBackups, access.Services),
 		RunsOn:  Leader,
 	})
 	RemoveVolumeBackups = declare[None, api.BackupRequest, api.BackupsRemoved](Spec{
