@@ -39,7 +39,7 @@ func Feature(open Opener, self string, registries func() serviceapi.Registries) 
 	return feature.Feature{
 		Endpoints: []feature.Handler{
 			feature.Submit(endpoint.SaveFullBackup, save),
-			feature.Show(endpoint.FullBackupTargets, Targets),
+			feature.Handle(endpoint.FullBackupTargets, listTargets),
 			feature.Set(endpoint.StopFullBackups, Stop),
 			feature.Submit(endpoint.StartRestore, restore),
 			feature.Submit(endpoint.PlanRestore, plan),

@@ -58,6 +58,8 @@ type Stack struct {
 	Origin api.Origin `json:",omitzero"`
 	// Checkout is the git checkout that the Compose files are in. The caller sets it if the cluster is to record it.
 	Checkout api.Checkout `json:",omitzero"`
+	// LocalFiles has the paths of the Compose files on the user's machine. The caller sets it.
+	LocalFiles []string `json:"-"`
 	// Sources records what the stack was converted from. It is nil without Input.Cluster, and for an older cluster.
 	Sources *api.ComposeSources `json:",omitempty"`
 	// OverridePorts lists the ports that only an override file publishes, which the user has not named.

@@ -12,7 +12,7 @@ import (
 
 // RoleNames returns the names of all roles, starting with the built-in roles.
 func RoleNames(v *store.View) (names []string) {
-	for _, r := range access.BuiltIn() {
+	for _, r := range BuiltInRoles(v) {
 		names = append(names, r.Name)
 	}
 	for r := range v.Roles.All() {

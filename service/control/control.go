@@ -113,6 +113,8 @@ type Control struct {
 	*core
 	caller access.Caller // the API caller that this Control acts for
 	rights *access.Grant // the caller's permissions; nil means unrestricted
+	// isRollback is set by ForRollback.
+	isRollback bool
 }
 
 // core holds the dependencies, locks and caches that all API callers share. Each caller's own handle on the

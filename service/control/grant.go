@@ -92,13 +92,23 @@ func grantOfRole(v *store.View, t *api.Token) (*access.Grant, error) {
 
 // FindRole returns a role by its name, nil if there is none.
 func FindRole(v *store.View, name string) *api.Role {
+	if custom, exists := v.Roles.One(store.ByName, name); exists {
+		return custom // Only access.Developer can be both a custom and a built-in role.
+	}
 	for _, r := range access.BuiltIn() {
 		if r.Name == name {
 			return &r
 		}
 	}
-	r, _ := v.Roles.One(store.ByName, name)
-	return r
+	return nil
+}
+
+// BuiltInRoles returns the built-in roles that no custom role replaces.
+func BuiltInRoles(v *store.View) []api.Role {
+	return slices.DeleteFunc(access.BuiltIn(), func(r api.Role) bool {
+		_, isReplaced := v.Roles.One(store.ByName, r.Name)
+		return isReplaced
+	})
 }
 
 // May returns an error if the caller may not perform an action on an object in a stack.

@@ -19,11 +19,14 @@ func (c *Control) guard(tx *store.Tx) error {
 	return files.save(tx)
 }
 
-// Permit returns an error if the caller's role or a quota does not allow a transaction.
+// Permit returns an error if the caller's role, the protection of a stack or a quota does not allow a transaction.
 func (c *Control) Permit(tx *store.Tx) error { return c.permit(tx, c.newFileAuthors(tx)) }
 
 func (c *Control) permit(tx *store.Tx, files *fileAuthors) error {
 	if err := c.authorize(tx); err != nil {
+		return err
+	}
+	if err := c.keepProtectedStacks(tx); err != nil {
 		return err
 	}
 	if err := files.check(tx); err != nil {

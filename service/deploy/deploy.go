@@ -47,6 +47,11 @@ type Deployer struct {
 
 // Options control a deployment. The zero value deploys a stack and waits until its services have converged.
 type Options struct {
+	// NamesStack is set if the user has named the stack in the command, which a protected stack requires.
+	NamesStack bool
+	// onlyVariables is set if the stack is the result of a change of variables.
+	onlyVariables bool
+
 	// Prune removes the stack's services that the Compose file does not contain.
 	Prune bool
 	// IgnoreOrphans says that other Compose files define further services of the project.
@@ -136,6 +141,9 @@ func (d Deployer) Deploy(ctx context.Context, stack *compose.Stack, options Opti
 		return err
 	}
 	if err := run.begin(ctx); err != nil {
+		return run.refuse(ctx, err)
+	}
+	if err := run.Prior.CheckProtection(ctx, run.stack, options); err != nil {
 		return run.refuse(ctx, err)
 	}
 	if err := run.announceFiles(ctx); err != nil {

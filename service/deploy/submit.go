@@ -148,6 +148,7 @@ func (d *deployment) send(ctx context.Context, request api.DeploymentRequest) er
 func (d *deployment) newRequest() api.DeploymentRequest {
 	request := api.DeploymentRequest{
 		ID: d.id, Number: d.Number, Source: d.stack.Source, Checkout: d.stack.Checkout,
+		NamesStack: d.NamesStack, OnlyVariables: d.onlyVariables,
 		Options: api.DeploymentOptions{
 			Prune: d.Prune, IgnoreOrphans: d.IgnoreOrphans, Unattended: d.Unattended, Detach: d.Detach, Timeout: d.Timeout,
 			IfIndex: d.IfIndex, Points: d.RestorePoints,

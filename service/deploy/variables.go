@@ -128,6 +128,7 @@ func redeploymentOf(result api.VariableResult, given Options) (*compose.Stack, O
 	// Only an image that the change names is looked up. The other services keep theirs.
 	options := Options{ResolveImage: planner.ResolveChanged, IgnoreOrphans: true, Detach: given.Detach, Timeout: given.Timeout, Decrypted: new(redact.Redactor)}
 	options.OnlyNewWarnings, options.OnlySubmit = given.OnlyNewWarnings, given.OnlySubmit
+	options.onlyVariables = true
 	if len(result.Stack) == 0 {
 		return nil, options, nil
 	}

@@ -48,7 +48,7 @@ func Roles(c *control.Control) []api.Role {
 		own = append(own, *r)
 	}
 	slices.SortFunc(own, func(a, b api.Role) int { return cmp.Compare(a.Name, b.Name) })
-	return append(access.BuiltIn(), own...)
+	return append(control.BuiltInRoles(c.View()), own...)
 }
 
 // RemoveRole removes a role. It fails if the role is built in, or if a token or an OIDC role mapping still uses it.

@@ -27,3 +27,9 @@ func EditStack(tx *store.Tx, name string, change func(*api.StoredStack)) error {
 	}
 	return tx.Put(stack)
 }
+
+// IsProtected reports whether an administrator has protected a stack. The view must not be filtered for a caller.
+func IsProtected(v *store.View, name string) bool {
+	stored, ok := v.StoredStacks.One(store.ByName, name)
+	return ok && stored.IsProtected
+}

@@ -66,7 +66,12 @@ func handlePlan(r feature.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return planning.DryRun(r.HTTP.Context(), r.Control, in)
+	plan, err := planning.DryRun(r.HTTP.Context(), r.Control, in)
+	// This is only a note, because a dry run is the way to review changes before they are committed.
+	if refusal := checkProtection(r.Control, r.Ref, &request); refusal != nil {
+		plan.Notes = append(plan.Notes, "this deployment would be refused: "+refusal.Error())
+	}
+	return plan, err
 }
 
 func handleSubmit(r feature.Request) (any, error) {
@@ -83,6 +88,9 @@ func handleSubmit(r feature.Request) (any, error) {
 	}
 	if verb == access.Create && (request.RollbackTo != 0 || request.Options.CopyData) {
 		return nil, r.Control.MayNot("update the services of stack %s, which rollbacks and --with-data need", r.Ref)
+	}
+	if err := checkProtection(r.Control, r.Ref, &request); err != nil {
+		return nil, err
 	}
 	if err := checkIndex(r.Control, r.Ref, &request); err != nil {
 		return nil, err
@@ -118,6 +126,20 @@ func pin(ctx context.Context, c *control.Control, stack string, request api.Depl
 		return request, err
 	}
 	return pinned, api.RefuseUnanswered(request.Answered.Open(plan.Questions)...)
+}
+
+// checkProtection refuses a request that a protected stack does not accept, before it can supersede another deployment. The
+// dry run checks the single changes.
+func checkProtection(c *control.Control, stack string, request *api.DeploymentRequest) error {
+	if _, isRepeated := c.View().Deployments.One(store.ByName, request.ID); isRepeated || !releases.IsProtected(c.View(), stack) {
+		return nil
+	}
+	if request.Options.FromPoint != "" {
+		if err := c.MayOverrideProtection(stack, "roll back the data"); err != nil {
+			return fmt.Errorf("%w. To roll back only the services, use --with-data=false", err)
+		}
+	}
+	return request.CheckForProtectedStack(stack)
 }
 
 // checkIndex refuses a request whose plan is outdated, before it can supersede the deployment that has outdated it.

@@ -38,6 +38,8 @@ type Cluster struct {
 	BeforeStep func(ctx context.Context, stack string, step Step)
 	// condition is set from the check of IfIndex until the first write, because that write changes the index.
 	condition *control.Precondition
+	// isRollback is set while the steps return the stack to an earlier state; see control.Control.ForRollback.
+	isRollback bool
 	// lastError keeps a read that is denied at each look at the tasks from filling the audit log.
 	lastError string
 }
@@ -65,6 +67,9 @@ func call[T any](ctx context.Context, k *Cluster, step Step, run func(context.Co
 	}
 	if err == nil && k.Deployment.Number != 0 {
 		ctx, err = c.WithDeployment(ctx, k.Deployment)
+	}
+	if err == nil && k.isRollback {
+		c = c.ForRollback()
 	}
 	if err == nil {
 		result, err = run(ctx, c)

@@ -132,6 +132,7 @@ type reverted struct {
 // revert returns what the deployment has changed to an earlier release.
 func (d *execution) revert(ctx context.Context, target decide.RevertTarget) (done reverted, err error) {
 	d.cluster.condition = nil
+	d.cluster.isRollback = true
 	back := &execution{
 		DeploymentOptions: api.DeploymentOptions{Unattended: d.Unattended},
 		cluster:           d.cluster,

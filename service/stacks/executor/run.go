@@ -244,6 +244,7 @@ func executionOf(cluster *Cluster, job Job) (*execution, error) {
 		checkpoint:        &decide.Checkpoint{},
 	}
 	run.start = &run.checkpoint.Deployment
+	cluster.isRollback = request.RollbackTo != 0
 	run.policy.IsForced = request.Options.Rollback == api.RollbackAlways
 	// An automatic image update has no files, so those of the last deployment apply.
 	if sources := cmp.Or(in.Stack.Sources, variableapi.SourcesOf(cluster.Leader.View(), job.Stack)); sources != nil {

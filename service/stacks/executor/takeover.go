@@ -170,6 +170,8 @@ func (w *waiter) failedTakeovers() (failed []*planner.Takeover) {
 // undoTakeover takes the data from the new writers, and gives the old service its spec back. A new service is stopped
 // instead of removed, so that its tasks and logs show the cause.
 func (w *waiter) undoTakeover(ctx context.Context, t *planner.Takeover) error {
+	defer func(was bool) { w.cluster.isRollback = was }(w.cluster.isRollback)
+	w.cluster.isRollback = true
 	for _, op := range t.By {
 		// A request that has failed may still have been applied, so the cluster is asked instead of the followers.
 		now, err := w.cluster.ServiceWithReason(ctx, op.Name)

@@ -65,7 +65,7 @@ func planRecheck(f recheckFacts) (again *repeat, problem string) {
 		return nil, rolledBack
 	case len(f.changed) > 0:
 		return nil, fmt.Sprintf("the commit is not deployed again, because that would undo the changes to %s: "+
-			"push a new commit, or run \"shoal stack deploy --git\" again", strings.Join(f.changed, ", "))
+			"push a new commit, or repeat the --git command", strings.Join(f.changed, ", "))
 	case untried:
 		return &repeat{newImages: images}, ""
 	case failed && rolledBack != "":
@@ -73,7 +73,7 @@ func planRecheck(f recheckFacts) (again *repeat, problem string) {
 	case beganAfterCall:
 		return nil, "the deployment has not given the services their newest images " + images + ": see \"shoal stack status\""
 	case f.last.Retries >= maxRetries:
-		return nil, "webhooks do not try this commit again: push a new commit or image, or run \"shoal stack deploy --git\" again"
+		return nil, "webhooks do not try this commit again: push a new commit or image, or repeat the --git command"
 	}
 	return &repeat{retries: f.last.Retries + 1, newImages: images}, ""
 }

@@ -66,7 +66,7 @@ func originalOf(c *control.Control, g *api.GitStack) (*api.GitStack, error) {
 func ownerOf(c *control.Control, g *api.GitStack) (*control.Control, error) {
 	owner, err := c.For(g.Requester)
 	if err != nil {
-		return nil, fmt.Errorf("%w; then run \"shoal stack deploy --git\" again", err)
+		return nil, fmt.Errorf("%w; then repeat the --git command", err)
 	}
 	return owner, nil
 }

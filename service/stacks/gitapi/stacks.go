@@ -252,7 +252,7 @@ func status(c *control.Control, visible *store.View, g *api.GitStack) api.GitSta
 	// Return only the variable names, because the values may be secret.
 	s.Env, s.Set = names(variableapi.GitFlags(v, g.Stack, g.Env)), names(variableapi.GitFlags(v, g.Stack, g.Set))
 	if r := g.Requester; r != nil {
-		s.Requester = &api.Requester{Means: r.Means, Name: r.Name}
+		s.Requester = &api.Requester{Means: r.Means, Name: r.Name, Person: r.Person}
 	}
 	s.Drift = Drift(v, g)
 	s.MissingImages = MissingImages(v, g)

@@ -170,7 +170,7 @@ func List(c *control.Control) []api.HookSummary {
 func summary(c *control.Control, h *api.Hook) api.HookSummary {
 	s := api.HookSummary{ID: h.ID, HookSpec: h.HookSpec, CalledAt: h.CalledAt, Problem: h.Problem}
 	if r := h.Requester; r != nil {
-		s.Creator = r.Means + " " + r.Name
+		s.Creator = api.DescribeCaller(r.Means, r.Name, r.Person)
 	}
 	if _, err := creatorOf(c, h); err != nil {
 		s.Problem = err.Error()

@@ -101,7 +101,7 @@ func (w *waiter) result(c *control.Control) (result api.HookResult, ended bool) 
 	}
 	if drift := gitapi.Drift(v, g); len(drift) > 0 && g.Last.AskedAtEnd < w.asked {
 		return finalResult(result, fmt.Sprintf("there is no new commit, and %s changed since the last commit was deployed: "+
-			"push a new commit, or run \"shoal stack deploy --git\" again", strings.Join(drift, ", ")))
+			"push a new commit, or repeat the --git command", strings.Join(drift, ", ")))
 	}
 	if g.RecheckProblem != "" {
 		return finalResult(result, g.RecheckProblem)

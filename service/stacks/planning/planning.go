@@ -29,6 +29,9 @@ func Plan(ctx context.Context, c *control.Control, in planner.Input, purpose pla
 		}
 		in.Release = new(masked(c, target))
 	}
+	if in.Release != nil {
+		c = c.ForRollback()
+	}
 	for try := 1; ; try++ {
 		listed := serviceIDs(c.View(), in.Stack.Name)
 		state, err := snapshot(ctx, c, in, purpose)

@@ -1,6 +1,7 @@
 package pointapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -67,6 +68,9 @@ func (r Restore) Prepare(ctx context.Context, c *control.Control) error {
 	}
 	isRepeated := p.ReadBy == restoration.ID && hasBegun(c.View(), restoration.ID)
 	if !isRepeated {
+		if err := mayReplace(c, r.Stack, restoration); err != nil {
+			return err
+		}
 		if err := checkRestore(ctx, c, p); err != nil {
 			return err
 		}
@@ -75,6 +79,21 @@ func (r Restore) Prepare(ctx context.Context, c *control.Control) error {
 		return err
 	}
 	return restoration.Prepare(ctx, cluster, nil)
+}
+
+// mayReplace returns an error if a restore replaces the data of a protected stack, and the caller may not do that. An
+// external volume can belong to another stack than the one that is restored.
+func mayReplace(c *control.Control, stack string, restoration volumeapi.Restoration) error {
+	for _, restored := range restoration.Volumes {
+		owner, action := stack, "replace the data of volume "+restored.Name
+		if vol, exists := c.View().Volumes.One(store.ByName, restored.Name); exists {
+			owner = vol.Labels[api.StackLabel]
+		}
+		if err := cmp.Or(c.MayOverrideProtection(stack, action), c.MayOverrideProtection(owner, action)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkRestore returns an error if a restore would fail, or would fill a disk on which the stack is still running.

@@ -157,7 +157,7 @@ func (h history) changedBy(now time.Time) string {
 		if json.Unmarshal(l.JSON, &e) != nil || e.Means == "" || e.OnBehalf || e.Refused != "" {
 			continue
 		}
-		if name := strings.TrimSpace(e.Means + " " + e.User); !slices.Contains(names, name) {
+		if name := api.DescribeCaller(e.Means, e.User, e.Person); !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

@@ -140,6 +140,9 @@ func mayBecomePreview(v *store.View, of, stack string) error {
 	if exists(v, stack) || followsGit || hasVolumes(v, stack) || releases.IsDown(v, stack) {
 		return refuse("stack %s or its volumes already exist and do not belong to a preview: choose another name, or remove the stack first", stack)
 	}
+	if releases.IsProtected(v, stack) {
+		return refuse("stack %s is protected, so it cannot become a preview: choose another name", stack)
+	}
 	var others []string
 	for p := range v.StackPreviews.All() {
 		if p.Of == of {

@@ -146,7 +146,7 @@ func collectRecord(ctx context.Context, c *control.Control, stack string) (wait 
 			wait = recordKeptFor // The removal of its last volume causes no check.
 			return nil
 		}
-		if wait = max(0, recordKeptFor-c.Now().Sub(s.UpdatedAt)); wait > 0 || s.Maintenance != nil {
+		if wait = max(0, recordKeptFor-c.Now().Sub(s.UpdatedAt)); wait > 0 || s.Maintenance != nil || s.IsProtected {
 			return clearIfGone(tx, stack)
 		}
 		return tx.Delete(s.Kind(), s.ID)

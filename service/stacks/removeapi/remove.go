@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -112,7 +113,10 @@ func (r *removal) checkRights() error {
 			return err
 		}
 	}
-	return nil
+	if len(r.Services) > 0 {
+		return r.c.MayOverrideProtection(r.stack, "remove service "+strings.Join(r.Services, ", "))
+	}
+	return r.c.MayOverrideProtection(r.stack, "remove the stack")
 }
 
 // takeOver ends the deployments of the stack. Deployments from git end first, or the next commit would recreate the stack.

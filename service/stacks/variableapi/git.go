@@ -21,7 +21,7 @@ func mayChangeGitStack(c *control.Control, g *api.GitStack) error {
 		return nil //nolint:nilerr // Nothing is deployed for a requester who has lost access.
 	}
 	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("stack %s deploys from git with the privileges of %s, so its variables need "+
-		`these privileges, too: ask that user, or run "shoal stack deploy --git" with your own token`, g.Stack, requester.CallerName()))
+		`these privileges, too: ask that user, or repeat the --git command with your own token`, g.Stack, requester.CallerName()))
 }
 
 // deployCommitAgain makes the leader deploy the current commit of a stack, unless it runs with the stack's variables. It

@@ -3,9 +3,11 @@ package volumeapi
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
@@ -164,6 +166,9 @@ func backupReaderNode(c *control.Control, v *store.View, survey *volumes.Survey,
 
 // Backups returns the backups of a volume that are stored at a backup target, oldest first.
 func Backups(ctx context.Context, c *control.Control, name string, r api.BackupRequest) ([]api.VolumeSnapshot, error) {
+	if err := mayListBackups(c, name, r); err != nil {
+		return nil, err
+	}
 	survey := volumes.NewSurvey(c.View())
 	plan, all, err := listBackups(ctx, c, survey, name, r)
 	if err != nil {
@@ -173,6 +178,26 @@ func Backups(ctx context.Context, c *control.Control, name string, r api.BackupR
 		return append([]api.VolumeSnapshot{}, all[0].snapshots...), nil
 	}
 	return mergeListings(survey, all), nil
+}
+
+// mayListBackups lets a caller who is no administrator list only the backups of its own volumes, at their recorded target.
+// Another target would make a node read any directory, or connect to any server.
+func mayListBackups(c *control.Control, name string, r api.BackupRequest) error {
+	if c.Grant().Everything() {
+		return nil
+	}
+	vol, isVisible := c.Visible().Volumes.One(store.ByName, name)
+	switch {
+	case !isVisible:
+		return notFound(c.Visible(), name)
+	case !c.Grant().May(access.ListBackups, access.Services, vol.Labels[api.StackLabel]):
+		return c.MayEverything() // This also refuses a role in log-only mode.
+	case r.Target.URL != "":
+		return fmt.Errorf("leave out the TARGET to list the backups at the volume's own target: %w", c.MayEverything())
+	case vol.Backup == nil:
+		return refuse(`volume %s has no backups of its own: "shoal backup ls" shows the backups of the whole cluster`, name)
+	}
+	return nil
 }
 
 // listBackups lists the backups of a volume on the node named in the request or, if no node is named, on

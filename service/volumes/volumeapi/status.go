@@ -27,6 +27,7 @@ func List(ctx context.Context, c *control.Control, measure bool) []api.VolumeSta
 	for _, u := range survey.Volumes {
 		if _, hidden := c.View().Volumes.One(store.ByName, u.Name); u.Version != 0 || !hidden {
 			s := status(survey, u)
+			s.FullBackupAt = lastFullBackup(c.View(), u.Name) // The caller may not see the targets.
 			if s.Operation != nil && c.Transferred != nil {
 				s.Operation.Bytes = c.Transferred(u.Operation)
 			}
@@ -176,11 +177,7 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		maps.Copy(s.Labels, u.Labels)
 		s.Labels[api.BackupLabel] = "false"
 	}
-	for t := range survey.View().FullBackupTargets.All() {
-		if at := t.Data[u.Name]; at.After(s.FullBackupAt) {
-			s.FullBackupAt = at
-		}
-	}
+	s.FullBackupAt = lastFullBackup(survey.View(), u.Name)
 	s.Warnings = slices.Concat(unprotectedWarnings(u), hostPathWarnings(survey, u), survey.FileWarnings(u), haWarnings(survey, u, nil))
 	if survey.Nodes.LacksRoom(volumes.GroupOf(u)) {
 		s.Warnings = append(s.Warnings, "no node has room for a volume replica: free disk space or add a node, and replication continues automatically")
@@ -214,6 +211,16 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		markHung(&s)
 	}
 	return s
+}
+
+// lastFullBackup returns the time of a volume's newest snapshot in a full backup, or the zero time.
+func lastFullBackup(v *store.View, name string) (last time.Time) {
+	for t := range v.FullBackupTargets.All() {
+		if at := t.Data[name]; at.After(last) {
+			last = at
+		}
+	}
+	return last
 }
 
 // awaitedProblem says why the tasks of a volume wait for a restore, and what a user can do.
