@@ -34,7 +34,7 @@ var (
 		"config create", "config rm", "config update", "deploy", "doctor", "network create", "network rm", "notify add", "notify rm", "notify test",
 		"policy rm", "policy set", "quota rm", "quota set", "role rm", "role set", "secret create", "secret rm", "secret update",
 		"service create", "service restart", "service rm", "service rollback", "service run", "service scale", "service start", "service stop", "service update",
-		"stack deploy", "stack plan", "stack rm", "stack rollback", "up", "down",
+		"stack deploy", "stack plan", "stack protect", "stack rm", "stack rollback", "stack unprotect", "up", "down",
 		"dns-provider rm", "dns-provider set", "env import", "env rm", "env set",
 	}
 )

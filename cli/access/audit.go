@@ -160,7 +160,7 @@ func auditTable(entries []api.AuditEntry) format.Table {
 		}
 		t.Rows = append(t.Rows, format.Row{
 			"Number": e.Number, "Time": e.Time.Local().Format(time.DateTime), "Who": auditWho(&e), "Result": strings.TrimSpace(result),
-			"What": strings.Join(strings.Fields(e.Action+" "+e.Kind+" "+e.Name), " "), "Means": e.Means, "User": e.User,
+			"What": strings.Join(strings.Fields(e.Action+" "+e.Kind+" "+e.Name), " "), "Means": e.Means, "User": e.User, "Person": e.Person,
 			"Credential": e.Credential, "From": e.From, "Node": e.Node, "Action": e.Action, "Kind": e.Kind, "ID": e.ID, "Name": e.Name,
 			"Stack": e.Stack, "Changes": e.Changes, "Refused": e.Refused, "Folded": e.Folded, "OnBehalf": e.OnBehalf, "Hash": e.Hash,
 			"Raw": format.Raw{"CreatedAt": format.Timestamp(e.Time)},
@@ -177,7 +177,7 @@ func auditWho(e *api.AuditEntry) string {
 	if e.Means == "" {
 		return "the swarm"
 	}
-	who := cmp.Or(e.User, e.Means)
+	who := e.Caller()
 	if e.OnBehalf {
 		return "the swarm on behalf of " + who
 	}

@@ -55,6 +55,7 @@ var (
 	}
 	tokenCreateExamples = []command.Example{
 		{Purpose: "Let a CI job deploy one stack for 90 days", Command: "shoal token create --role deploy --stack shop --ttl 90d ci"},
+		{Purpose: "Let a developer deploy and debug one stack", Command: "shoal token create --role developer --stack shop bob"},
 		{Purpose: "Create a read-only token", Command: "shoal token create --role view ann"},
 	}
 	tokenListExamples = []command.Example{

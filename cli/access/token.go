@@ -64,7 +64,7 @@ func TokenCommands() []command.Spec {
 // permissionFlags returns the flags that set the permissions of a token or client certificate.
 func permissionFlags() flags.Set {
 	return flags.Set{
-		flags.Text("role", "", "Role to grant: view, deploy, admin, or a custom role (see shoal role)"),
+		flags.Text("role", "", "Role to grant: view, deploy, developer, admin, or a custom role (see shoal role)"),
 		flags.List("stack", "", "Limit access to this stack; * is a wildcard"),
 		flags.List("allow", "", "Privilege that the holder may give to services, such as bind:/srv/data or capability:NET_ADMIN"),
 	}

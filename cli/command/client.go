@@ -21,6 +21,7 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cli/login"
 	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/build"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret/redact"
@@ -177,6 +178,15 @@ func (c *CLI) API() (*client.Client, error) {
 				return nil, err
 			}
 			opts = append(opts, client.WithHTTPClient(c.pinnedClient(pin, host)))
+		}
+	}
+	if token == "" && !strings.HasPrefix(host, "tcp://") {
+		person, err := personFor(host)
+		if err != nil {
+			return nil, err
+		}
+		if person != "" {
+			c.headers[api.PersonHeader] = person
 		}
 	}
 	if certs && strings.HasPrefix(host, "tcp://") {

@@ -133,6 +133,11 @@ func runFolder(ctx context.Context, cli *command.CLI, in command.Input) error {
 	built.Services[0].Build = build
 	out, options := newPrinter(cli, in), optionsOf(cli, in)
 	options.Build.ReadFiles = true
+	options.NamesStack = claim.named
+	options.Prior = out.deployer().ReadPrior(ctx, name, options)
+	if err := options.Prior.CheckProtection(ctx, built, options); err != nil {
+		return reportEarlyFailure(ctx, cli, name, err)
+	}
 	options.Number = out.deployer().Announce(ctx, name)
 	defer out.deployer().KeepAlive(ctx, name, options.Number)()
 	if built, err = out.deployer().Build(ctx, built, options); err != nil {

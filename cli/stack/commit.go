@@ -72,6 +72,7 @@ func commitOptions(cli *command.CLI, job api.GitJob) (deploy.Options, error) {
 		}
 	}
 	return deploy.Options{
+		NamesStack:   true,
 		Prune:        job.Prune,
 		ResolveImage: planner.ResolveMode(job.ResolveImage),
 		Build:        build,

@@ -61,7 +61,7 @@ func rebuildFlags() flags.Set {
 }
 
 func runDeploy(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if err := checkGitFlags(in); err != nil {
+	if err := checkGitFlags(in, flagsAllowedWithGit); err != nil {
 		return reportEarlyFailure(ctx, cli, namedStack(in), err)
 	}
 	if in.Changed("git") {
@@ -98,6 +98,7 @@ func loadStack(ctx context.Context, cli *command.CLI, in command.Input, onlyPlan
 	// A stack that comes from an OCI artifact is not allowed to build images, because it could name any of
 	// the user's directories as its build context.
 	options.Build.ReadFiles = files.source == ""
+	options.NamesStack = namedStack(in) != ""
 	files.onlyPlans = onlyPlans
 	files.useCluster(ctx, in)
 	stack, err := files.load(ctx, name)

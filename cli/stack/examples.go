@@ -60,7 +60,7 @@ var (
 	}
 	deployExamples = []command.Example{
 		{Purpose: "Deploy a stack file", Command: "shoal stack deploy -c stack.yml shop"},
-		{Purpose: "Deploy every new commit of a branch", Command: "shoal stack deploy --git https://github.com/acme/shop --ref main shop"},
+		{Purpose: "Deploy the stack file of every new commit of a branch", Command: "shoal stack deploy --git https://github.com/acme/shop --ref main shop"},
 		{Purpose: "Create a preview environment for three days", Command: "shoal stack deploy -c stack.yml --preview pr-42 --ttl 3d shop"},
 	}
 	listExamples = []command.Example{
@@ -83,5 +83,6 @@ var (
 		{Purpose: "Deploy compose.yaml from this folder", Command: "shoal up"},
 		{Purpose: "Show what would change", Command: "shoal up --dry-run"},
 		{Purpose: "Deploy one service without its dependencies", Command: "shoal up --no-deps web"},
+		{Purpose: "Deploy every new commit of a repository", Command: "shoal up --git https://github.com/acme/shop"},
 	}
 )

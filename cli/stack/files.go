@@ -290,6 +290,9 @@ func (f *stackFiles) convert(ctx context.Context, name string) (*compose.Stack, 
 		return nil, err
 	}
 	stack.Source = f.source
+	if f.source == "" || len(f.input.Artifacts) > 0 { // The other source is a commit that the leader has fetched.
+		stack.LocalFiles = slices.DeleteFunc(slices.Clone(f.input.Discovery.Files), isArtifact)
+	}
 	if f.source == "" && !slices.Contains(f.input.Files, "-") {
 		stack.Checkout = deploy.CheckoutOf(ctx, f.input.Discovery.Dir)
 	}

@@ -40,7 +40,7 @@ var flagsAllowedWithGit = []string{
 }
 
 // checkGitFlags rejects git flags that are given without --git, and other flags that would have no effect with --git.
-func checkGitFlags(in command.Input) error {
+func checkGitFlags(in command.Input, allowed []string) error {
 	own := gitFlags().Names()
 	for _, name := range in.Names() {
 		switch fromGit := in.Changed("git"); {
@@ -51,7 +51,7 @@ func checkGitFlags(in command.Input) error {
 			return errors.New(`--with-registry-auth cannot be used with --git: store the registry credentials in the cluster with "shoal registry login"`)
 		case fromGit && name == "decrypt":
 			return errors.New("--decrypt cannot be used with --git: put the decryption keys into a secret, and pass its name to --age-secret")
-		case fromGit && !slices.Contains(own, name) && !slices.Contains(flagsAllowedWithGit, name):
+		case fromGit && !slices.Contains(own, name) && !slices.Contains(allowed, name):
 			return fmt.Errorf("--%s cannot be used with --git", name)
 		}
 	}
@@ -82,15 +82,11 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if err := validStacks(in.Args); err != nil {
 		return err
 	}
-	spec := api.GitSpec{
-		Stack: in.Args[0], URL: strings.TrimSpace(in.Text("git")), Ref: in.Text("ref"), Path: in.Text("path"), HostKey: in.Text("git-host-key"),
-		Credentials: in.Text("git-secret"), StatusToken: in.Text("git-status-secret"), AgeKeys: in.Text("age-secret"),
-		Files: in.List("compose-file"), Env: in.List("env"), EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
-		Prune: in.Bool("prune"), Build: in.Bool("build"), ResolveImage: in.Text("resolve-image"), Timeout: flags.Get[time.Duration](in.Set, "timeout"),
-		Compose: in.Bool("compose"), StatusURL: in.Text("git-status-url"),
-		PreviewBranches: in.List("preview-branches"), PreviewAllow: in.List("preview-allow"),
-		PreviewTTL: flags.Get[time.Duration](in.Set, "ttl"),
-	}
+	spec := gitSpecOf(in)
+	spec.Stack, spec.Compose = in.Args[0], in.Bool("compose")
+	spec.Files, spec.Env = in.List("compose-file"), in.List("env")
+	spec.Prune, spec.Build = in.Bool("prune"), in.Bool("build")
+	spec.ResolveImage, spec.Timeout = in.Text("resolve-image"), flags.Get[time.Duration](in.Set, "timeout")
 	for _, setting := range in.List("set") {
 		name, value, err := settingOf(setting, os.LookupEnv)
 		if err != nil {
@@ -101,17 +97,37 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
+	g, err := setGitStack(ctx, cli, in, spec)
+	if err != nil || in.Bool("detach") {
+		return err
+	}
+	return awaitCommit(ctx, cli, g, in.Bool("quiet"))
+}
+
+// gitSpecOf returns the settings that "stack deploy --git" and "up --git" take from the same flags.
+func gitSpecOf(in command.Input) api.GitSpec {
+	return api.GitSpec{
+		URL: strings.TrimSpace(in.Text("git")), Ref: in.Text("ref"), Path: in.Text("path"), HostKey: in.Text("git-host-key"),
+		Credentials: in.Text("git-secret"), StatusToken: in.Text("git-status-secret"), StatusURL: in.Text("git-status-url"),
+		AgeKeys: in.Text("age-secret"), EnvFiles: in.List("env-file"), Profiles: in.List("profile"),
+		PreviewBranches: in.List("preview-branches"), PreviewAllow: in.List("preview-allow"),
+		PreviewTTL: flags.Get[time.Duration](in.Set, "ttl"),
+	}
+}
+
+// setGitStack stores the git settings of a stack, which makes the leader deploy the current commit.
+func setGitStack(ctx context.Context, cli *command.CLI, in command.Input, spec api.GitSpec) (api.GitStack, error) {
 	current, err := cli.Cluster().GitStack(ctx, spec.Stack)
 	if err != nil && !errdefs.IsNotFound(err) && !errdefs.IsPermissionDenied(err) {
-		return reportEarlyFailure(ctx, cli, spec.Stack, fmt.Errorf("read the git settings of stack %s: %w", spec.Stack, err))
+		return api.GitStack{}, reportEarlyFailure(ctx, cli, spec.Stack, fmt.Errorf("read the git settings of stack %s: %w", spec.Stack, err))
 	}
 	spec.WaitForChecks = requiredChecks(cli, in, &current.GitSpec)
 	if err := confirmPlainHTTP(ctx, cli, in, &spec, &current.GitSpec); err != nil {
-		return reportEarlyFailure(ctx, cli, spec.Stack, err)
+		return api.GitStack{}, reportEarlyFailure(ctx, cli, spec.Stack, err)
 	}
 	g, err := cli.Cluster().SetGitStack(ctx, spec)
 	if err != nil {
-		return reportEarlyFailure(ctx, cli, spec.Stack, err)
+		return api.GitStack{}, reportEarlyFailure(ctx, cli, spec.Stack, err)
 	}
 	if !in.Bool("quiet") {
 		fmt.Fprintf(cli.Out, "Stack %s is deployed automatically from %s\n", g.Stack, deploy.Followed(&g.GitSpec))
@@ -119,10 +135,7 @@ func deployFromGit(ctx context.Context, cli *command.CLI, in command.Input) erro
 			fmt.Fprintf(cli.Out, "The git server's SSH host key is %s; no other key will be accepted\n", g.HostKey)
 		}
 	}
-	if in.Bool("detach") {
-		return nil
-	}
-	return awaitCommit(ctx, cli, g.GitStack, in.Bool("quiet"))
+	return g.GitStack, nil
 }
 
 // awaitCommit waits for the git deployment that the request triggered, prints its output, and returns its result.

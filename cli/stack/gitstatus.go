@@ -44,7 +44,7 @@ func gitLines(g api.GitStatus, line func(label, value string)) {
 	}
 	line("Host key", g.HostKey)
 	if r := g.Requester; r != nil {
-		line("Deploys as", r.Means+" "+r.Name)
+		line("Deploys as", api.DescribeCaller(r.Means, r.Name, r.Person))
 	}
 	line("Error", g.Problem)
 	line("Checks", strings.Join(g.WaitForChecks, ", "))

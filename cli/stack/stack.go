@@ -24,7 +24,7 @@ import (
 
 // Commands returns the subcommands of "shoal stack".
 func Commands() []command.Spec {
-	all := slices.Concat(fileCommands(), gitCommands(), releaseCommands(), deploymentCommands(), []command.Spec{
+	all := slices.Concat(fileCommands(), gitCommands(), releaseCommands(), deploymentCommands(), protectionCommands(), []command.Spec{
 		{
 			Name: "deploy", Aliases: []string{"up"}, Args: stackArgs, Usage: "Deploy a new stack or update an existing stack",
 			Flags: deployFlags(), Arity: stackArity, Run: hidingDecrypted(runDeploy, never),

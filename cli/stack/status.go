@@ -21,6 +21,7 @@ type stackStatus struct {
 	// GitStatus is nil unless the stack is deployed from git.
 	*api.GitStatus
 	Stack, Health string
+	Protected     bool
 	// Release is the latest release. It is nil for a stack that has no recorded release.
 	Release  *api.Release `json:",omitempty"`
 	Services []healthRow
@@ -68,6 +69,8 @@ func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatu
 			s.Health = git.Health
 		}
 	}
+	protected, _ := cli.Cluster().ProtectedStacks(ctx) // A leader of the last release does not know this request.
+	s.Protected = slices.Contains(protected, stack)
 	releases, err := cli.Cluster().Releases(ctx, stack)
 	if err != nil && !errdefs.IsNotFound(err) {
 		return s, err
@@ -89,6 +92,9 @@ func (s stackStatus) print(cli *command.CLI) error {
 		gitLines(*s.GitStatus, line)
 	}
 	line("Health", s.Health)
+	if s.Protected {
+		line("Protected", "yes")
+	}
 	if r := s.Release; r != nil {
 		line("Release", strings.TrimSuffix(fmt.Sprintf("%d, %s, %s, by %s", r.Number, r.Result, format.Ago(r.Time), r.Who), ", by "))
 		if s.GitStatus == nil && !r.Worked() && r.Problem != "" { // For a stack from git, the output of the deployment has the problem.

@@ -24,7 +24,7 @@ func UpCommand() command.Spec {
 	return command.Spec{
 		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy the Compose project in this folder, and wait until it runs",
 		Arity: command.AnyNumber, Run: hidingDecrypted(runUp, withFormat),
-		Flags: projectFlags(append(deploymentFlags().Without("format"),
+		Flags: projectFlags(append(append(deploymentFlags().Without("format"), gitFlags()...),
 			flags.Text("format", "", `Print the result, or the plan of --dry-run, as "json" or with a Go template`),
 			progressFlag(),
 			flags.Bool("build", "", "Build images even if their files have not changed, to use changed base images"),
@@ -138,6 +138,12 @@ type UpHooks struct {
 }
 
 func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
+	if err := checkGitFlags(in, upFlagsWithGit); err != nil {
+		return err
+	}
+	if in.Changed("git") {
+		return upFromGit(ctx, cli, in)
+	}
 	return withOutcome(ctx, cli, in, func(o *outcome) error { return Up(ctx, cli, in, UpHooks{outcome: o}) })
 }
 
@@ -187,6 +193,11 @@ func Up(ctx context.Context, cli *command.CLI, in command.Input, hooks UpHooks) 
 	}
 	if err := claim.checkOrigin(ctx, cli, files.ahead.origin); err != nil {
 		return err // The refusal is not recorded, because the stack's history belongs to the other project.
+	}
+	if !in.Bool("dry-run") && !hooks.DeploysNothing { // This cannot wait for Deploy, because Edit may already change something.
+		if err := files.ahead.prior().CheckProtection(ctx, stack, options); err != nil {
+			return loadFailure(err)
+		}
 	}
 	options.OneOff, options.MayDeployNothing = hooks.OneOff, hooks.IsPartial
 	if needsTurn(ctx, cli, in, stack, hooks) {
@@ -270,28 +281,25 @@ func reportUpFailure(ctx context.Context, cli *command.CLI, in command.Input, cl
 func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err error) {
 	project := files.input.Discovery
 	options = deploy.Options{
-		Prune: in.Bool("remove-orphans") || in.Bool("prune"),
-		// Like docker compose up, do not upgrade a running service only because its tag has moved in the registry.
-		ResolveImage: planner.ResolveChanged,
+		Prune:        in.Bool("remove-orphans") || in.Bool("prune"),
+		ResolveImage: resolveModeOf(in.Text("pull")),
 		RetryImages:  in.Bool("retry-images"),
 		// A stack that comes from an OCI artifact could name any of the user's directories as its build context.
 		Build:     deploy.BuildOptions{ReadFiles: files.source == "", All: true, Never: in.Bool("no-build"), NoCache: in.Bool("no-cache")},
 		Timeout:   waitTimeout(in),
 		Decrypted: files.cli.Decrypted,
 	}
+	// A name in a file or in the environment applies to every command, so it does not show what the user means.
+	options.NamesStack = in.Changed("project-name")
 	options.KeepImagesAfterDown = true
 	options.OnlyNewWarnings = true
 	options.WarnOfOrphans = true
 	options.Build.Always = in.Bool("build")
 	options.Build.OnlyWithSource = !in.Bool("build")
 	options.Build.From, options.Build.AcceptsDifferences = in.Text("images-from"), in.Bool("yes")
-	switch in.Text("pull") {
-	case "always":
-		options.ResolveImage = planner.ResolveAlways
+	if options.ResolveImage == planner.ResolveAlways {
 		options.RequireRegistry = true
 		options.Build.Pull = true
-	case "never":
-		options.ResolveImage = planner.ResolveNever
 	}
 	if in.Changed("if-index") {
 		options.IfIndex = new(flags.Get[uint64](in.Set, "if-index"))

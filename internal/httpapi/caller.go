@@ -133,7 +133,7 @@ func (s *server) authenticate(r *request) error {
 		return errdefs.ErrUnauthenticated.WithMessage("no token and no client certificate: run \"shoal login\" to add credentials " +
 			"to the client's configuration")
 	case !ok:
-		return nil
+		return r.notePerson(c)
 	}
 	identify := s.identifyToken
 	if idtoken.Is(text) {

@@ -45,7 +45,7 @@ func TestLogins(t *testing.T) {
 		t.Errorf("without a provider: %d", status)
 	}
 	i := access.Issuer{URL: p.URL, ClientID: idp.ClientID, CA: p.CA, Roles: []string{"group=ops:admin", "group=devs:deploy@shop", "group=devs:nobody"}}
-	if err := w.acceptLogins(i); err == nil || !strings.Contains(err.Error(), `role "nobody" for groups=devs: the available roles are view, deploy, admin, own`) {
+	if err := w.acceptLogins(i); err == nil || !strings.Contains(err.Error(), `role "nobody" for groups=devs: the available roles are view, deploy, developer, admin, own`) {
 		t.Errorf("a role that does not exist: %v", err)
 	}
 	i.Roles[2] = "group=devs:own@blog"

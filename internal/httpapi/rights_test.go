@@ -261,6 +261,7 @@ func TestRights(t *testing.T) {
 		{"view shop", api.TokenRequest{Name: "b", Role: access.View, Stacks: []string{"shop"}}},
 		{"deploy", api.TokenRequest{Name: "c", Role: access.Deploy}},
 		{"deploy shop", api.TokenRequest{Name: "d", Role: access.Deploy, Stacks: []string{"shop"}}},
+		{"dev shop", api.TokenRequest{Name: "g", Role: access.Developer, Stacks: []string{"shop"}}},
 		{"admin shop", api.TokenRequest{Name: "e", Role: access.Admin, Stacks: []string{"shop"}}},
 		{"admin", api.TokenRequest{Name: "f", Role: access.Admin}},
 	}

@@ -113,7 +113,9 @@ func TestRoundTrips(t *testing.T) {
 
 	const stack = "/shoal/stacks/shop"
 	var (
-		first   = []string{"GET " + stack + "/inputs", "GET " + stack + "/origin", "GET /shoal/git-stacks/shop", "GET /shoal/warnings"}
+		first = []string{
+			"GET " + stack + "/inputs", "GET " + stack + "/origin", "GET /shoal/git-stacks/shop", "GET /shoal/protected-stacks", "GET /shoal/warnings",
+		}
 		turn    = []string{"GET " + stack}
 		project = []string{"GET /services", "GET /tasks"}
 		before  = append([]string{"GET " + stack + "/down"}, project...)

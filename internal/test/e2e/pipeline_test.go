@@ -190,6 +190,13 @@ func TestBranchToProduction(t *testing.T) {
 	}
 	p.refuses(`echo 'services: {web: {build: {args: [MODE=fast]}}}' >~/args.yaml
 		shoal up -p shop -f compose.yaml -f ~/args.yaml --images-from staging`, "web has other build arguments")
+
+	p.follow("Protect production")
+	developer := "export SHOAL_TOKEN=" + p.must("shoal token create --role developer --stack shop ann") + "; "
+	p.refuses(developer+"shoal up", "must name the stack")
+	p.refuses(developer+"shoal down", "requires the admin role")
+	p.must(developer + "shoal exec shop_web true; shoal backup ls")
+	p.refuses(developer+"echo '#' >>app/web; shoal up -p shop", "uncommitted changes")
 }
 
 // BenchmarkBranchPreview compares a push with "shoal up" of the same change, each until its deployment has succeeded. It also
