@@ -200,7 +200,7 @@ func (v *visit) eachAuditEntry(params endpoint.AuditParams, f func(api.AuditEntr
 }
 
 func newEntry(e api.AuditEntry) entry {
-	out := entry{AuditEntry: e, Who: cmp.Or(e.User, e.Means, "the swarm"), Where: cmp.Or(e.From, e.Node)}
+	out := entry{AuditEntry: e, Who: cmp.Or(e.Caller(), "the swarm"), Where: cmp.Or(e.From, e.Node)}
 	switch {
 	case e.Means == "" && e.From != "":
 		out.Who = "unknown"
@@ -232,7 +232,7 @@ func (v *visit) changes(r rights) map[string]change {
 		out := map[string]change{}
 		err := v.eachAuditEntry(endpoint.AuditParams{Tail: strconv.Itoa(lastEntries)}, func(e api.AuditEntry) {
 			if e.Kind == string(api.KindService) && e.Refused == "" {
-				out[e.Name] = change{By: cmp.Or(e.User, e.Means, "the cluster"), Action: e.Action, At: e.Time}
+				out[e.Name] = change{By: cmp.Or(e.Caller(), "the cluster"), Action: e.Action, At: e.Time}
 			}
 		})
 		return out, err

@@ -324,7 +324,9 @@ func (d *draft) load(ctx context.Context, cluster *client.Client, name string, w
 // options returns the options for planning and deploying the stack file that the user is editing.
 // Build.ReadFiles and RegistryAuth must stay unset, because they would give the web console's user access to
 // this machine's files and registry credentials.
-func (d *draft) options() deploy.Options { return deploy.Options{Prune: d.Prune, Decrypted: &d.masked} }
+func (d *draft) options() deploy.Options {
+	return deploy.Options{NamesStack: true, Prune: d.Prune, Decrypted: &d.masked}
+}
 
 // plan finds out what deploying the draft would do.
 func (d *draft) plan(v *visit) {

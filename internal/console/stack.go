@@ -44,6 +44,15 @@ func (s *console) stackArea() area {
 				plan: planStackRemoval, run: removeStack, next: "./", title: "Remove the stack {stack}?",
 				ask: "Its services, networks, secrets, configs and releases are deleted. This cannot be undone.",
 			},
+			"protect-stack": {
+				needs: needsAdmin, label: "Protect", command: "stack protect {stack}", run: protectStack, title: "Protect the stack {stack}?",
+				ask: "Files must then be deployed from a clean git commit. Only administrators can remove services or replace data.",
+			},
+			"unprotect-stack": {
+				needs: needsAdmin, label: "Unprotect", command: "stack unprotect {stack}", style: danger,
+				run: unprotectStack, title: "Remove the protection of {stack}?",
+				ask: "Everyone who may deploy the stack can then remove its services, and deploy uncommitted files.",
+			},
 			"unfollow": {
 				needs: "remove service", label: "Disconnect", command: "stack unfollow {stack}", style: danger,
 				run: unfollowStack, title: "Stop deploying {stack} from git?",
@@ -56,6 +65,7 @@ func (s *console) stackArea() area {
 // stackPage is the data for the page of a stack.
 type stackPage struct {
 	Name, Health string
+	IsProtected  bool
 	Size         int
 	Rows         []serviceRow
 	Problems     serviceProblems
@@ -112,6 +122,7 @@ func (s *console) stack(v *visit) (any, error) {
 	volumes := optionalPart(v, "volumes of the stack", func(ctx context.Context) ([]api.VolumeStatus, error) {
 		return v.cluster.Volumes(ctx, endpoint.VolumeParams{})
 	})
+	p.IsProtected = slices.Contains(optionalPart(v, "protected stacks", v.cluster.ProtectedStacks), p.Name)
 	p.Links = linksOf(p.Rows)
 	p.Volumes = volumesOfStack(p.Name, services, volumes)
 	p.Failovers = v.failoverOffers(p.Volumes...)
@@ -132,6 +143,14 @@ func (s *console) stack(v *visit) (any, error) {
 		}
 	}
 	return p, nil
+}
+
+func protectStack(ctx context.Context, o *operation) error {
+	return o.report(o.form.Get("stack"), o.Cluster.ProtectStack(ctx, o.form.Get("stack")))
+}
+
+func unprotectStack(ctx context.Context, o *operation) error {
+	return o.report(o.form.Get("stack"), o.Cluster.UnprotectStack(ctx, o.form.Get("stack")))
 }
 
 // linksOf returns the URLs and published ports of services, each once.

@@ -113,3 +113,18 @@ func TestLatestOutput(t *testing.T) {
 		}
 	}
 }
+
+func TestProtectedStack(t *testing.T) {
+	f := newShopFixture(t)
+	f.open("stacks/shop", "", "do/protect-stack")
+	f = newShopFixture(t)
+	f.answers["/shoal/protected-stacks"] = []string{"shop"}
+	f.open("stacks/shop", "", "· protected", "do/unprotect-stack", "do/remove-stack")
+
+	f = newShopFixture(t)
+	f.answers["/shoal/protected-stacks"] = []string{"shop"}
+	f.answers["/shoal/rights"] = api.Rights{Allowed: []string{"read service", "update service", "remove service"}}
+	if page := f.open("stacks/shop", "", "· protected"); strings.Contains(page, "protect-stack") || strings.Contains(page, "do/remove-stack") {
+		t.Error("a deployer has buttons that the protection would refuse")
+	}
+}

@@ -16,6 +16,6 @@ func (f *findings) jobLeftovers(all []JobLeftover) {
 			continue
 		}
 		f.warn(CheckAccess, "stack "+l.Stack, "the stack deploys from git, and "+text,
-			`run "shoal stack deploy --git" again with a token, or stop deploying from git with "shoal stack unfollow `+l.Stack+`"`)
+			`repeat the --git command with a token, or stop deploying from git with "shoal stack unfollow `+l.Stack+`"`)
 	}
 }

@@ -15,6 +15,8 @@ type Workload struct {
 	Ports    []PublishedPort
 	// Previews has the stack names of preview environments, whose data is temporary.
 	Previews []string
+	// Stacks has the names of the stacks that have services, without previews. Protected has those that are protected.
+	Stacks, Protected []string
 	// PublicNodes has the names of the nodes whose tasks are reached at a public IP address, outside of WireGuard.
 	PublicNodes []string
 	// HasPlainTraffic is true if a service uses a network without encryption.
@@ -46,6 +48,7 @@ func (f *findings) production(m *Member) {
 	managers := m.Raft.Voters + len(m.Raft.Learners)
 	f.backupSchedule(m.Backup)
 	f.alertReceiver(m.Receivers)
+	f.protectedStacks(m.Workload)
 	if nodes >= 3 {
 		f.managerCount(managers, nodes)
 	}
@@ -75,6 +78,17 @@ func (f *findings) alertReceiver(all []api.ReceiverSummary) {
 	}
 	f.warn(CheckProduction, "alerts", "the cluster has no alert receiver, so you are not notified of failed services, nodes or backups",
 		`add a receiver with "shoal notify add"`)
+}
+
+// protectedStacks is content with one protected stack, because it cannot tell production from staging.
+func (f *findings) protectedStacks(w Workload) {
+	switch {
+	case len(w.Protected) > 0:
+		f.ok(CheckProduction, "protection", "these stacks are protected: "+firstNames(w.Protected))
+	case len(w.Stacks) > 0:
+		f.warn(CheckProduction, "protection", "no stack is protected, so everyone who may deploy a stack can remove it, or deploy uncommitted files",
+			`protect your production stacks with "shoal stack protect STACK"`)
+	}
 }
 
 // managerCount leaves two managers to the raft check, which warns about them in a cluster of any size.

@@ -40,7 +40,11 @@ func TestProduction(t *testing.T) {
 		"WireGuard is declined": {func(m *Member) {
 			m.Workload = Workload{Services: 1, PublicNodes: []string{"n1"}, HasPlainTraffic: true, DeclinesWireGuard: true}
 		}, ""},
-		"private network":  {func(m *Member) { m.Workload.HasPlainTraffic = true }, ""},
+		"private network":    {func(m *Member) { m.Workload.HasPlainTraffic = true }, ""},
+		"no protected stack": {func(m *Member) { m.Workload.Stacks = []string{"shop"} }, "protection"},
+		"one protected stack": {func(m *Member) {
+			m.Workload.Stacks, m.Workload.Protected = []string{"shop", "staging"}, []string{"shop"}
+		}, ""},
 		"no receiver":      {func(m *Member) { m.Receivers = nil }, "alerts"},
 		"only a heartbeat": {func(m *Member) { m.Receivers[0].Type = api.ReceiverHeartbeat }, "alerts"},
 		"one manager":      {func(m *Member) { m.Raft.Voters = 1 }, "managers"},

@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/doctor"
 	"github.com/shoal-cluster/shoal/service/networks/routeapi"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 )
 
 // workload returns what the production checklist needs to know about the services.
@@ -30,6 +31,14 @@ func workload(v *store.View) doctor.Workload {
 		}
 	}
 	slices.SortStableFunc(w.Ports, func(a, b doctor.PublishedPort) int { return cmp.Compare(a.Service, b.Service) })
+	for stack := range v.Services.Keys(store.ByStack) {
+		if stack != "" && !v.Stack(stack).IsPreview() {
+			w.Stacks = append(w.Stacks, stack)
+		}
+		if releases.IsProtected(v, stack) {
+			w.Protected = append(w.Protected, stack)
+		}
+	}
 	for p := range v.StackPreviews.All() {
 		w.Previews = append(w.Previews, p.Stack)
 	}
