@@ -70,7 +70,8 @@ func New() play.Area {
 		everAllowed: map[string][]string{},
 		refusals:    map[string]int{},
 	}
-	actions := slices.Concat(a.tokenActions(), a.ownerActions(), a.requestActions(), a.readActions(), a.webhookActions(), a.fileActions())
+	actions := slices.Concat(a.tokenActions(), a.ownerActions(), a.requestActions(), a.readActions(), a.webhookActions(), a.fileActions(),
+		a.protectionActions())
 	for i, action := range actions {
 		actions[i].Do = func(r *play.Run, step story.Args) {
 			a.turn.Lock()

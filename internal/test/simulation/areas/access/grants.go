@@ -31,6 +31,7 @@ func grants() []grant {
 		{"release", "deploy", ""},
 		{"ann", "view", ""},
 		{"bob", "view", redStack},
+		{"dev", "developer", redStack},
 		{"oncall", operatorRole, redStack},
 		{"lead", "admin", redStack},
 	}
@@ -53,12 +54,16 @@ func (g grant) has(wanted right) bool {
 	switch {
 	case wanted.verb == "read" && (wanted.kind == "node" || wanted.kind == "swarm"):
 		return true
+	case wanted.verb == "list-backups": // The list has the targets of the cluster, whatever the stack.
+		return g.role == "developer"
 	case !g.covers(wanted.stack):
 		return false
 	case wanted.verb == "read" || g.role == "admin":
 		return true
 	case g.role == "deploy":
 		return isOfStack && wanted.verb != "exec"
+	case g.role == "developer":
+		return isOfStack
 	case g.role == operatorRole:
 		return wanted.kind == "service" && (wanted.verb == "update" || wanted.verb == "exec")
 	}

@@ -74,7 +74,7 @@ func drawDeployment(d *play.Draft, args story.Args) story.Args {
 func (a *area) deployment(r *play.Run, t *token, step story.Args) request {
 	stack := step.Get("stack")
 	return request{
-		rights: []right{{"update", "service", stack}},
+		rights: []right{{"update", "service", stack}}, deploysFiles: true,
 		// The files of each author have other data for the secret, whose update also concerns the stack's present services.
 		mayNeedMore: t.role == operatorRole || t.lacks(privilegesOfStack(r.State(), stack), t.allowed) != "",
 		command: func(mark string) world.Command {
@@ -159,11 +159,12 @@ func drawRollback(d *play.Draft, args story.Args) story.Args {
 
 func rollback(_ *play.Run, _ *token, step story.Args) request {
 	command := words(strings.Join(rollbackCommand(step), " "))
-	return request{rights: []right{{"update", "service", step.Get("stack")}}, mayNeedMore: true, mayOnlyRead: true, command: command}
+	rights := []right{{"update", "service", step.Get("stack")}}
+	return request{rights: rights, mayNeedMore: true, mayOnlyRead: true, rollsBack: true, command: command}
 }
 
 func routines() []string {
-	return []string{"scale", "force", "logs", "exec", "secret-create", "secret-update", "config-update", "network-create", "remove"}
+	return []string{"scale", "force", "logs", "exec", "secret-create", "secret-update", "config-update", "network-create", "backups", "remove"}
 }
 
 // routine is the daily work on a stack, which needs no privileges.
@@ -182,6 +183,7 @@ func routine(r *play.Run, t *token, step story.Args) request {
 		"secret-update":  needs("update", "secret", "secret update "+stack+"_key -"),
 		"config-update":  needs("update", "config", "config update "+stack+"_conf -"),
 		"network-create": needs("create", "network", "network create --driver overlay"+label+stack+"_MARK"),
+		"backups":        needs("list-backups", "service", "backup ls"),
 		"remove":         needs("remove", "service", "service rm "+web),
 	}[do]
 	// These two commands can run other code with the privileges of a service.

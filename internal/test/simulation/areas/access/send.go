@@ -25,6 +25,8 @@ type request struct {
 	// mayOnlyRead is set if the command writes nothing when the cluster is already as it asks. It then needs no right
 	// to write, and checkChanges still requires that nothing has changed.
 	mayOnlyRead bool
+	// deploysFiles is set if the command deploys a local folder. rollsBack is set for a rollback.
+	deploysFiles, rollsBack bool
 	// onlyIfForbidden is set for a command that would disturb other areas if it succeeded.
 	onlyIfForbidden bool
 	// command returns the command. If it can, it puts the mark into what it creates or changes.
@@ -42,6 +44,9 @@ func (a *area) forbids(r *play.Run, t *token, q request) string {
 		}
 	}
 	privileges, v := q.privileges, r.State()
+	if meetsProtection(v, q) && a.isCalm(r, time.Now()) {
+		return "the stack is protected"
+	}
 	if s, exists := v.Services.One(store.ByName, q.rewrites); exists && a.isCalm(r, time.Now()) && !changesAutomatically(v) {
 		privileges = slices.Concat(privileges, privilegesOf(v, &s.Spec))
 	}
@@ -80,6 +85,9 @@ func (a *area) send(r *play.Run, t *token, q request) {
 		r.Violationf(checker, "%s was refused, although the token may do that: %s", claim, outcome)
 	}
 	a.checkChanges(r, t, claim, before, reason != "")
+	if !q.rollsBack {
+		a.checkProtected(r, claim, before)
+	}
 }
 
 // runWith runs a command with a secret. It also reports whether the command has failed for a lack of rights.

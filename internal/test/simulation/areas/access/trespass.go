@@ -31,6 +31,8 @@ func trespasses() map[string]trespass {
 		"join-token":   {"update", "swarm", "swarm join-token worker"},
 		"quota":        {"update", "quota", "quota set --tasks 1 MARK"},
 		"policy":       {"update", "policy", "policy set --stack MARK --registry example.com MARK"},
+		"protect":      {"update", "token", "stack protect red"},
+		"unprotect":    {"update", "token", "stack unprotect red"},
 		"trash":        {"update", "swarm", "volume ls --trash"},
 		"update":       {"update", "service", "service update --detach --env-add MARK=1 SERVICE"},
 		"adopt":        {"update", "service", "service update --detach --env-add MARK=1 --label-add " + api.StackLabel + "=red SERVICE"},

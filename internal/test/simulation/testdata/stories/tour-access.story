@@ -38,6 +38,26 @@ token-look token=regions
 token-can-i token=oncall verb=update kind=service stack=red
 token-trespass token=ci do=update service=vault_web
 token-trespass token=ci do=token
+
+# A protected stack keeps its services, and still takes commits, images and rollbacks.
+token-create token=dev
+token-create token=lead
+owner-deploy stack=red
+owner-protect do=protect
+token-remove token=dev do=down
+token-remove token=lead do=stack
+token-remove token=ci do=service
+token-trespass token=lead do=unprotect
+token-deploy token=dev stack=red
+token-git token=dev stack=red
+token-service token=dev stack=red do=create
+token-service token=dev stack=red do=image
+token-routine token=dev stack=red do=exec
+token-routine token=dev stack=red do=backups
+token-routine token=lead stack=red do=backups
+token-rollback token=dev stack=red what=stack
+owner-protect do=unprotect
+
 token-rotate token=ci keep-old=4s
 token-rm token=oncall
 token-rm token=ci
