@@ -195,7 +195,7 @@ func TestBranchToProduction(t *testing.T) {
 	developer := "export SHOAL_TOKEN=" + p.must("shoal token create --role developer --stack shop ann") + "; "
 	p.refuses(developer+"shoal up", "must name the stack")
 	p.refuses(developer+"shoal down", "requires the admin role")
-	p.must(developer + "shoal exec shop_web.1 true; shoal backup ls")
+	p.must(developer + "shoal exec shop_web.1 sleep 0; shoal backup ls")
 	p.refuses(developer+"echo '#' >>app/web; shoal up -p shop", "uncommitted changes")
 }
 
