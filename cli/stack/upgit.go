@@ -23,7 +23,7 @@ import (
 // upFlagsWithGit lists the other flags of "shoal up" that can be combined with --git.
 var upFlagsWithGit = []string{
 	"project-name", "file", "env-file", "profile", "remove-orphans", "prune", "pull", "timeout", "wait-timeout", "detach", "wait", "quiet",
-	"yes", "ttl",
+	"yes", "ttl", "build",
 }
 
 // upFromGit has the managers deploy the Compose project of a repository, by the rules of "shoal up". It reads no local file.
@@ -34,6 +34,7 @@ func upFromGit(ctx context.Context, cli *command.CLI, in command.Input) (err err
 	spec := gitSpecOf(in)
 	spec.Compose, spec.Files, spec.Timeout = true, in.List("file"), waitTimeout(in)
 	spec.Prune = in.Bool("remove-orphans") || in.Bool("prune")
+	spec.Build = in.Bool("build")
 	spec.ResolveImage = string(resolveModeOf(in.Text("pull")))
 	if spec.Stack, err = gitProjectName(in, spec); err != nil {
 		return err

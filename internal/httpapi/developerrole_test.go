@@ -37,6 +37,7 @@ func TestDeveloperSeesOnlyOwnBackups(t *testing.T) {
 		t.Errorf("the list names another stack: %s", body)
 	}
 	want(developer, "POST", "/shoal/volumes/shop/backups", `{"Target": {"URL": "/etc"}}`, http.StatusForbidden, "leave out the TARGET")
+	want(developer, "POST", "/shoal/volumes/shop/backups", `{"Node": "w1"}`, http.StatusForbidden, "leave out --node")
 	want(developer, "POST", "/shoal/volumes/blog/backups", "{}", http.StatusNotFound, "")
 
 	trial := api.Role{Name: "trial", Rules: access.BuiltIn()[0].Rules, LogOnly: true}

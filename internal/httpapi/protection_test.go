@@ -125,6 +125,8 @@ func TestOnlyAdministratorsRemoveFromAProtectedStack(t *testing.T) {
 	u.run("shop", developer+"stack services shop", 0, "shop_web", "shop_db", "!shop_app")
 
 	u.run("shop", upShop+" --yes --remove-orphans", 0, "Removing service shop_web")
+	u.run("shop", "service update --detach --yes --mount-add type=volume,src=shop_other,dst=/data shop_db", 0)
+	u.run("shop", developer+"service rollback --detach shop_db", 1, "writable mount of the volume shop_other at /data")
 	u.run("shop", "down -p shop", 0, "Removing service shop_db")
 	u.run("shop", "up --pull never", 1, "is protected")
 	u.run("shop", "audit --stack shop", 0, "protect stack shop")

@@ -239,3 +239,11 @@ func credentialKind(t *api.Token) access.Means {
 	}
 	return access.Token
 }
+
+// CheckRoleIsKnown returns an error if an older manager would refuse the users of a role.
+func CheckRoleIsKnown(v *store.View, name string) error {
+	if _, isCustom := v.Roles.One(store.ByName, name); isCustom || name != access.Developer {
+		return nil
+	}
+	return v.RequireVersion(api.Version07, "the role "+name)
+}

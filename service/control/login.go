@@ -50,6 +50,9 @@ func CheckIssuers(v *store.View, was, is *swarm.Spec) error {
 					strings.Join(RoleNames(v), ", "),
 				)
 			}
+			if err := CheckRoleIsKnown(v, m.Role); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

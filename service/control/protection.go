@@ -63,8 +63,8 @@ func departureOf(after *store.View, was, is api.Object) (stack, action string) {
 	var before, now map[string]string // These are the object's labels. now stays nil if the object is removed.
 	switch was := was.(type) {
 	case *api.Service:
-		if was.Spec.Labels[api.CanaryOfLabel] != "" {
-			return "", "" // A canary is a step of an update, and ends with it.
+		if was.Spec.Labels[api.CanaryOfLabel] != "" || api.IsOnlyForRun(was.Spec.Labels) {
+			return "", "" // Such a service is a step of an update or of a one-off command.
 		}
 		name, before = was.Spec.Name, was.Spec.Labels
 		if s, exists := is.(*api.Service); exists {
@@ -72,6 +72,9 @@ func departureOf(after *store.View, was, is api.Object) (stack, action string) {
 		}
 		if now[api.CanaryOfLabel] != "" {
 			return before[api.StackLabel], "turn service " + name + " into a canary"
+		}
+		if now[api.OnlyForRunLabel] != "" && before[api.OnlyForRunLabel] == "" {
+			return before[api.StackLabel], "keep service " + name + " only for one-off commands"
 		}
 	case *api.Network:
 		name, before = was.Spec.Name, was.Spec.Labels

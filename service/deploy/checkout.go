@@ -27,7 +27,8 @@ func CheckoutOf(ctx context.Context, dir string) api.Checkout {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	// The options keep git from writing its index, and from starting a file system monitor.
-	git := exec.CommandContext(ctx, "git", "--no-optional-locks", "-c", "core.fsmonitor=false", "status", "--porcelain=v2", "--branch")
+	git := exec.CommandContext(ctx, "git", "--no-optional-locks", "-c", "core.fsmonitor=false",
+		"status", "--porcelain=v2", "--branch", "--untracked-files=normal")
 	git.Dir = root
 	status, err := git.Output()
 	checkout := parseStatus(string(status))

@@ -69,6 +69,9 @@ func checkRights(c *control.Control, t *api.Token) error {
 			strings.Join(control.RoleNames(v), ", "),
 		)
 	}
+	if err := control.CheckRoleIsKnown(v, t.Role); err != nil {
+		return err
+	}
 	if err := access.CheckStacks(t.Stacks); err != nil {
 		return control.Invalid("token %s: %v", t.Name, err)
 	}

@@ -386,8 +386,8 @@ func resolve(c *control.Control, tx *store.Tx, s, old *api.Service, ch *change) 
 	c.SetImageGuard(&tx.View, s, old, ch.followed != nil)
 	keepAuthor(c, &tx.View, s, old, ch)
 	setImageAuthor(c, &tx.View, s, old, ch)
-	if old != nil && !ch.Rollback {
-		if err := volumeapi.CheckProtectedMounts(c, old, s); err != nil {
+	if old != nil {
+		if err := volumeapi.CheckProtectedMounts(c, old, s, ch.Rollback || c.IsRollback()); err != nil {
 			return err
 		}
 	}

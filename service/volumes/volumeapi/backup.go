@@ -169,15 +169,25 @@ func Backups(ctx context.Context, c *control.Control, name string, r api.BackupR
 	if err := mayListBackups(c, name, r); err != nil {
 		return nil, err
 	}
+	isAdmin := c.Grant().Everything()
+	if !isAdmin {
+		r = api.BackupRequest{} // A node that the caller chooses would get the target's credentials.
+	}
 	survey := volumes.NewSurvey(c.View())
 	plan, all, err := listBackups(ctx, c, survey, name, r)
 	if err != nil {
 		return nil, err
 	}
-	if !plan.IsDirectory() {
-		return append([]api.VolumeSnapshot{}, all[0].snapshots...), nil
+	snapshots := append([]api.VolumeSnapshot{}, all[0].snapshots...)
+	if plan.IsDirectory() {
+		snapshots = mergeListings(survey, all)
 	}
-	return mergeListings(survey, all), nil
+	if !isAdmin {
+		for i := range snapshots { // These fields can name the volumes and services of other stacks.
+			snapshots[i].With, snapshots[i].Without, snapshots[i].Hostnames = nil, nil, nil
+		}
+	}
+	return snapshots, nil
 }
 
 // mayListBackups lets a caller who is no administrator list only the backups of its own volumes, at their recorded target.
@@ -194,6 +204,8 @@ func mayListBackups(c *control.Control, name string, r api.BackupRequest) error 
 		return c.MayEverything() // This also refuses a role in log-only mode.
 	case r.Target.URL != "":
 		return fmt.Errorf("leave out the TARGET to list the backups at the volume's own target: %w", c.MayEverything())
+	case r.Node != "":
+		return fmt.Errorf("leave out --node, so that the cluster chooses the node that reads the target: %w", c.MayEverything())
 	case vol.Backup == nil:
 		return refuse(`volume %s has no backups of its own: "shoal backup ls" shows the backups of the whole cluster`, name)
 	}
