@@ -21,7 +21,7 @@ const StripAuthLabel = HTTPLabel + ".strip-auth"
 
 // HTTPGuardLabels returns the labels that give a service's routes a login or a list of allowed addresses.
 func HTTPGuardLabels() []string {
-	return []string{HTTPLabel + ".allow", HTTPLabel + ".auth", HTTPLabel + ".forward-auth"}
+	return []string{HTTPLabel + ".allow", HTTPLabel + ".auth", HTTPLabel + ".forward-auth", LoginLabel}
 }
 
 const (
@@ -163,6 +163,9 @@ type HTTPRoute struct {
 	Reason *Reason `json:",omitempty"`
 	// Maintenance is set while the reverse proxy answers in place of the tasks.
 	Maintenance *HTTPMaintenance `json:",omitempty"`
+	// APIPin is set for the console's domain while it serves the API. It identifies the key of the managers for the
+	// server name APIServerName, in the format of curl's --pinnedpubkey.
+	APIPin string `json:",omitempty"`
 }
 
 // RouteCertificate is the TLS certificate for one of a route's domains.

@@ -35,6 +35,8 @@ const (
 	AllowPorts     Allowance = "ports"
 	AllowSchedules Allowance = "schedules"
 	AllowOutbound  Allowance = "outbound"
+	// AllowPublic removes the login or password of a preview environment. It is no part of a stack's isolation.
+	AllowPublic Allowance = "public"
 )
 
 // StackIsolation marks a stack as an isolated copy. The leader applies it to every service of the stack.

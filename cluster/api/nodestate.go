@@ -51,6 +51,8 @@ type NodeState struct {
 	TaskDefaults swarm.TaskDefaults `json:",omitzero"`
 	// Console is the domain at which the node serves the web console, or "" if there is none.
 	Console string `json:",omitempty"`
+	// AppLogins is empty if the cluster has no console domain.
+	AppLogins AppLogins `json:",omitzero"`
 	// Addresses lists the floating IPs that the node holds.
 	Addresses []netip.Prefix `json:",omitempty"`
 	Underlay  Underlay       `json:",omitzero"`

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
 // StackPreview is a preview environment: a copy of a stack that is removed when its TTL expires.
@@ -27,25 +29,44 @@ type StackPreview struct {
 	// Allowed lists what the owner of the original stack has allowed this preview, in the syntax of a role's allow list. In
 	// the API's responses, it includes GitSpec.PreviewAllow of the original stack.
 	Allowed []string `json:",omitempty"`
+	// Password protects the routes on which the cluster's login is not available. It is empty for a preview environment
+	// that was created before previews had a login, and that stays public.
+	Password secret.Value `json:",omitzero"`
+	// LoginAt is the console's domain, at which the users of a private preview log in. It is set only in the API's responses.
+	LoginAt string `json:",omitempty"`
 }
 
 // These are the entries of StackPreview.Allowed that give a preview environment access to the outside.
 const (
 	PreviewPorts    = "ports"
+	PreviewPublic   = "public"
 	PreviewNetworks = "network" // A value after a colon limits this entry to the networks with that name.
 )
 
 // Allow adds what a user has asked for with --allow or "stack allow". The other allowances only matter for a preview
-// environment with data.
+// environment with data, whose isolation also decides about ports and networks.
 func (p *StackPreview) Allow(asked []Allowance) {
 	entries := slices.Clone(p.Allowed)
-	if slices.Contains(asked, AllowPorts) {
+	if slices.Contains(asked, AllowPublic) {
+		entries = append(entries, PreviewPublic)
+	}
+	if slices.Contains(asked, AllowPorts) && !p.HasData {
 		entries = append(entries, PreviewPorts)
 	}
-	if slices.Contains(asked, AllowOutbound) {
+	if slices.Contains(asked, AllowOutbound) && !p.HasData {
 		entries = append(entries, PreviewNetworks)
 	}
 	p.Allowed = slices.Compact(slices.Sorted(slices.Values(entries)))
+}
+
+// IsPrivate reports whether the routes of the preview environment need a login or its password.
+func (p *StackPreview) IsPrivate() bool {
+	return !p.Password.IsZero() && !slices.Contains(p.Allowed, PreviewPublic)
+}
+
+// HowToAllowPublic tells a user how the preview environment becomes public.
+func (p *StackPreview) HowToAllowPublic() string {
+	return p.howToAllow("access without a login", AllowPublic, PreviewPublic)
 }
 
 // MayPublish reports whether the preview environment may publish ports.
@@ -101,8 +122,8 @@ type StackPreviewRequest struct {
 	Volumes  []string      `json:",omitempty"`
 	// WithData announces that the deployment copies the original stack's data.
 	WithData bool `json:",omitempty"`
-	// Allow gives a preview environment without data published ports or external networks. It needs the right to update
-	// the original stack.
+	// Allow makes a preview environment public, or gives one without data published ports or external networks. It needs
+	// the right to update the original stack.
 	Allow []Allowance `json:",omitempty"`
 }
 

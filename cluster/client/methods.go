@@ -195,6 +195,11 @@ func (c *Client) ManagerAddresses(ctx context.Context) ([]string, error) {
 	return Call(ctx, c, endpoint.ManagerAddresses, "", endpoint.None{}, endpoint.None{})
 }
 
+// DownloadBinary downloads the shoal binary that the daemon runs.
+func (c *Client) DownloadBinary(ctx context.Context) (*http.Response, error) {
+	return Open(ctx, c, endpoint.DownloadBinary, "", endpoint.None{}, nil)
+}
+
 // SaveBackup downloads a backup of the cluster state.
 func (c *Client) SaveBackup(ctx context.Context) (*http.Response, error) {
 	return Open(ctx, c, endpoint.SaveBackup, "", endpoint.None{}, nil)

@@ -90,6 +90,15 @@ var (
 		Rights:  May(access.Read, access.Nodes),
 		RunsOn:  AnyManager,
 	})
+	DownloadBinary = declare[None, None, Stream](Spec{
+		Name:          "DownloadBinary",
+		Summary:       "downloads the shoal binary that the daemon runs",
+		Method:        http.MethodGet,
+		Path:          "/shoal/binary",
+		Rights:        Rights{Rule: Authenticated},
+		RunsOn:        AnyNode,
+		ResponseMedia: "application/octet-stream",
+	})
 	SaveBackup = declare[None, None, Stream](Spec{
 		Name:          "SaveBackup",
 		Summary:       "downloads a backup of the cluster state",

@@ -275,6 +275,7 @@ func (c *conn) compile(sent *subscription) (frames []leaderFrame, shared [][]byt
 			return nil, nil, 0, 0, api.WithCode(fmt.Errorf("node %s was removed from the cluster", c.nodeID), api.ReasonNodeRemoved)
 		}
 		next.CertificateVersion = c.server.certificateVersion()
+		next.AppLogins = c.server.appLogins.of(r.view)
 		frames = diff(own.state(), next)
 		own = newOwnPart(next)
 	}

@@ -190,6 +190,15 @@ func (e endpoints) touched(v *store.View, dirty []store.Dirty, all bool) (servic
 			if old, had := d.Old.(*api.Task); had && (!ok || old.ServiceID != t.ServiceID) {
 				touch(old)
 			}
+		case api.KindStackPreview, api.KindGitStack:
+			for _, stack := range previewsWithNewAccess(v, d) {
+				for s := range v.Services.By(store.ByStack, stack) {
+					services[s.ID] = true
+					for canary := range v.Services.By(store.ByCanary, s.Spec.Name) {
+						services[canary.ID] = true
+					}
+				}
+			}
 		// A network change can affect any service, because a service only has DNS names on those of its
 		// networks that exist.
 		case api.KindNetwork:
@@ -352,7 +361,7 @@ func headOf(s *api.Service, v *store.View, hasBackends bool) (head []byte, to au
 		Stack:         s.Spec.Labels[api.StackLabel],
 		ProxyProtocol: s.Settings().ProxyProtocol,
 		Wake:          s.Wake(),
-		HTTP:          api.HTTPLabels(s.Spec.Labels),
+		HTTP:          v.RouteLabels(s),
 		WebPorts:      s.WebPorts(),
 		Canary:        api.CanaryOf(s.Spec.Labels),
 		Prefer:        s.Spec.Labels[api.PreferLabel],

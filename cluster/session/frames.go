@@ -83,6 +83,8 @@ type leaderFrame struct {
 	TaskDefaults *swarm.TaskDefaults `json:",omitempty"`
 	// PrivateSource says whether the reverse proxy connects to tasks from a private IP address.
 	PrivateSource *bool `json:",omitempty"`
+	// AppLogins replaces what the node knows about the sessions of routes with a login.
+	AppLogins *api.AppLogins `json:",omitempty"`
 	// LogLimits are the limits of the node's log store.
 	LogLimits *api.LogLimits `json:",omitempty"`
 	// OfflineSecrets and CertificateVersion replace the fields of api.NodeState.

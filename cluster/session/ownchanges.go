@@ -119,6 +119,9 @@ func ownChanges(v *store.View, dirty []store.Dirty, all bool) nodeChanges {
 		case api.KindSecret, api.KindConfig:
 			// As with revisions, only existing secrets and configs matter here.
 			s.all = s.all || d.Old != nil
+		case api.KindToken, api.KindRole:
+			s.all = s.all || hasConsole(v)
+		case api.KindStackPreview, api.KindGitStack: // They concern only the endpoints.
 		default: // Changes to the cluster object or to registries can affect every node.
 			s.all = true
 		}

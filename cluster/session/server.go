@@ -110,6 +110,8 @@ type Server struct {
 	status           *statusWriter
 	heartbeatMonitor *heartbeatMonitor
 	usage            usageTable
+	// appLogins has its own lock.
+	appLogins appLogins
 	// certificates is the version that AnnounceCertificates has got last.
 	certificates string
 }
@@ -146,6 +148,10 @@ func (s *Server) Run(ctx context.Context) error {
 		api.KindRegistry,
 		api.KindContainerAttachment,
 		api.KindVolume,
+		api.KindToken,
+		api.KindRole,
+		api.KindStackPreview,
+		api.KindGitStack,
 	)
 	defer feed.Close()
 	status := newStatusWriter(s.cfg.Store, s.log)

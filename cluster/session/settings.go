@@ -71,6 +71,12 @@ var settings = []setting{
 		apply:   func(f *leaderFrame, s *api.NodeState) { s.Console = *f.Console },
 	},
 	{
+		changed: func(old, next *api.NodeState) bool { return !old.AppLogins.Equal(next.AppLogins) },
+		frame:   func(s *api.NodeState) leaderFrame { return leaderFrame{AppLogins: &s.AppLogins} },
+		in:      func(f *leaderFrame) bool { return f.AppLogins != nil },
+		apply:   func(f *leaderFrame, s *api.NodeState) { s.AppLogins = *f.AppLogins },
+	},
+	{
 		changed: func(old, next *api.NodeState) bool { return !slices.Equal(old.Addresses, next.Addresses) },
 		frame:   func(s *api.NodeState) leaderFrame { return leaderFrame{Addresses: &addresses{s.Addresses}} },
 		in:      func(f *leaderFrame) bool { return f.Addresses != nil },

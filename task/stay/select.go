@@ -23,8 +23,8 @@ func selectRecord(s *api.NodeState, certificates api.TLSCertificates, withSecret
 	out := &api.NodeState{
 		ClusterID: s.ClusterID, DataPathPort: s.DataPathPort, AddrPools: s.AddrPools, Node: node, Networks: s.Networks,
 		TrustedProxies: s.TrustedProxies, Console: s.Console, Underlay: s.Underlay, TaskDefaults: s.TaskDefaults,
-		PrivateSource: s.PrivateSource,
-		Tasks:         map[string]*api.Assignment{}, Files: map[string]*api.File{}, Pieces: map[string]*api.Chunk{},
+		PrivateSource: s.PrivateSource, AppLogins: s.AppLogins,
+		Tasks: map[string]*api.Assignment{}, Files: map[string]*api.File{}, Pieces: map[string]*api.Chunk{},
 		Endpoints: s.Endpoints, Remotes: s.Remotes, Peers: map[string]api.Peer{}, OfflineSecrets: s.OfflineSecrets,
 	}
 	for id, a := range s.Tasks {

@@ -104,7 +104,7 @@ func TestSelect(t *testing.T) {
 // TestFieldsAreDecided fails when NodeState gets a new field. selectRecord must keep the field if networks, the
 // routing mesh or DNS need it.
 func TestFieldsAreDecided(t *testing.T) {
-	kept := []string{"ClusterID", "DataPathPort", "AddrPools", "Underlay", "Node", "Tasks", "Networks", "Endpoints", "Remotes", "Peers", "Files", "Pieces", "TrustedProxies", "PrivateSource", "Console", "TaskDefaults", "Index", "OfflineSecrets"}
+	kept := []string{"ClusterID", "DataPathPort", "AddrPools", "Underlay", "Node", "Tasks", "Networks", "Endpoints", "Remotes", "Peers", "Files", "Pieces", "TrustedProxies", "PrivateSource", "Console", "AppLogins", "TaskDefaults", "Index", "OfflineSecrets"}
 	dropped := []string{"CertificateVersion", "GossipKeys", "Trust", "WireGuardFrom", "ImageGC", "ImageLimit", "LogLimits", "Addresses"}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[api.NodeState]()) {
 		if !slices.Contains(kept, f.Name) && !slices.Contains(dropped, f.Name) {

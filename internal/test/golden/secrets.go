@@ -17,6 +17,7 @@ const (
 
 // notSecret lists the fields whose names suggest a secret but that are safe to print, each with the reason.
 var notSecret = map[string]string{
+	"api.AppLogins.Key":            publicKey,
 	"api.AuditEntry.Credential":    "the ID of a token",
 	"api.BackupTarget.S3AccessKey": "the ID of an access key",
 	"api.BackupTarget.SSHHostKey":  publicKey,
