@@ -152,7 +152,7 @@ func (m *Mesh) planes() (out []Plane) {
 func changedServices(old, now *api.NodeState) (before, after *api.NodeState, ok bool) {
 	if !maps.Equal(old.Networks, now.Networks) || !maps.EqualFunc(old.Peers, now.Peers, samePeer) || !sameNode(old.Node, now.Node) ||
 		!slices.Equal(old.TrustedProxies, now.TrustedProxies) ||
-		old.Console != now.Console || old.PrivateSource != now.PrivateSource {
+		old.Console != now.Console || !old.AppLogins.Equal(now.AppLogins) || old.PrivateSource != now.PrivateSource {
 		return nil, nil, false
 	}
 	if canaries(old) != nil || canaries(now) != nil {

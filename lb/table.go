@@ -34,6 +34,8 @@ type Table struct {
 	// Console is the domain at which the node serves the web console. It is "" if the node does not serve the
 	// console.
 	Console string
+	// AppLogins lets the reverse proxy check the sessions of routes with a login.
+	AppLogins api.AppLogins `json:",omitzero"`
 	// OutOfService is true if load balancers should send no clients to this node.
 	OutOfService bool
 	// Hairpins lists the connections that a local task can make to itself through the routing mesh.
@@ -134,7 +136,7 @@ func (t Table) WithPorts(keep func(Port) bool) Table {
 // receive no new connections.
 func Compile(state *api.NodeState, muted map[string]bool) Table {
 	t := compile(state, muted, version{})
-	t.Proxies, t.Console = state.TrustedProxies, state.Console
+	t.Proxies, t.Console, t.AppLogins = state.TrustedProxies, state.Console, state.AppLogins
 	t.OutOfService = state.Node.IsOutOfService()
 	for i := range t.HTTP {
 		t.HTTP[i].PrivateSource = state.PrivateSource

@@ -34,6 +34,7 @@ func parseLabels(s Service) *parsed {
 	p.routes, p.problems = readShoal(&p.service)
 	readTraefik(&p.service, p)
 	p.setDefiner()
+	p.setLogin()
 
 	told := map[string]bool{}
 	p.routers = slices.DeleteFunc(p.routers, func(r *router) bool {

@@ -19,7 +19,7 @@ func AccessLabels() []string {
 // it with a type that restricts nothing.
 func Guards(labels map[string]string) (names []string) {
 	for _, name := range AccessLabels() {
-		if _, isSet := labels[name]; isSet {
+		if _, isSet := labels[name]; isSet && (name != api.LoginLabel || api.AsksForLogin(labels)) {
 			names = append(names, name)
 		}
 	}
@@ -58,7 +58,7 @@ type Guarded struct {
 func (t *Table) Guarded() (all []Guarded) {
 	isGuard := func(m Middleware) bool { return m.BasicAuth != nil || m.ForwardAuth != nil || m.AllowFrom != nil }
 	for _, r := range t.routes {
-		if r.OnlyRedirects() || !slices.ContainsFunc(r.Middleware, isGuard) {
+		if r.OnlyRedirects() || r.Login == nil && !slices.ContainsFunc(r.Middleware, isGuard) {
 			continue
 		}
 		for _, server := range r.Servers() {

@@ -42,6 +42,7 @@ type Route struct {
 	Sticky     *Cookie
 	Health     *Health
 	Middleware []Middleware // applied in this order
+	Login      *Login
 
 	rule   *rule
 	match  matcher

@@ -42,7 +42,7 @@ type options struct {
 }
 
 // Settings returns the descriptions of all labels under shoal.http.
-func Settings() []Setting { return append(routingSettings(), siteSettings()...) }
+func Settings() []Setting { return slices.Concat(routingSettings(), loginSettings(), siteSettings()) }
 
 func routingSettings() []Setting {
 	return []Setting{

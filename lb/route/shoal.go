@@ -22,7 +22,7 @@ func readShoal(s *Service) ([]*Route, []Problem) {
 	}}
 	left := map[string]bool{}
 	for name := range s.Labels {
-		if ours(name) {
+		if ours(name) && !slices.Contains(loginLabels, name) {
 			left[name] = true
 		}
 	}

@@ -129,7 +129,7 @@ func (c *client) forwarded(r *http.Request) (upgrade string) {
 				trailers = trailers || strings.Contains(strings.ToLower(v), "trailers")
 			}
 			delete(h, name)
-		case isProxyHeader(name):
+		case isProxyHeader(name), isLoginHeader(name):
 			delete(h, name)
 		case strings.IndexByte(name, '_') >= 0 && isProxyHeader(withDashes(name)):
 			delete(h, name) // Many frameworks treat X_Forwarded_For as X-Forwarded-For.

@@ -33,6 +33,14 @@ func limitRequests(h http.Handler) http.Handler {
 	})
 }
 
+// consoleDomain returns the domain of the web console, or "" if there is none.
+func (s *handler) consoleDomain() string {
+	if host := s.console.Load(); host != nil {
+		return *host
+	}
+	return ""
+}
+
 // serveConsole forwards a browser's request to the daemon. The browser's IP address is passed in X-Real-Ip,
 // which clients cannot set themselves.
 func (s *handler) serveConsole(w http.ResponseWriter, r *http.Request, c *client) {

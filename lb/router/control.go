@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/lb"
 )
 
@@ -31,6 +32,8 @@ type update struct {
 	Subnets []netip.Prefix
 	// Console is the domain whose requests the daemon serves, or "" if there is none.
 	Console string `json:",omitempty"`
+	// AppLogins is sent only if it has changed, because it has an entry for each token.
+	AppLogins *api.AppLogins `json:",omitempty"`
 	// OutOfService makes the health checks of load balancers fail.
 	OutOfService bool `json:",omitempty"`
 }

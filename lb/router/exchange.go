@@ -24,6 +24,9 @@ type exchange struct {
 	held      time.Duration // How long the request has waited for a task.
 	heldFor   string        // The service whose limit of waiting requests this request counts toward, or "".
 
+	credentials credentials
+	admission   *admission // It is set if the route's login has found a session.
+
 	xff     []string // X-Forwarded-For as the client sent it
 	upgrade string   // the protocol that the client wants to switch to
 	// host overrides the Host header that is sent to the task. If it is "", the route's PassHost setting

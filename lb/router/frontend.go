@@ -28,6 +28,7 @@ type frontend struct {
 	server  *http.Server
 	conns   *connections
 	front   *proxies
+	api     *apiTunnel
 	passOn  <-chan struct{} // Closed when http.Server must serve all further requests.
 	passed  *passedConns
 	clients chan accepted // Hands new connections to idle goroutines.
@@ -100,6 +101,9 @@ func (f *frontend) serve(c net.Conn, secure *tls.Config) {
 	}()
 	var state *tls.ConnectionState
 	if secure != nil {
+		if f.api.serves(connBelow(c)) {
+			return
+		}
 		t := tls.Server(c, secure)
 		c = t
 		// This fails only on a closed connection, and then the handshake fails too.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/shoal-cluster/shoal/cluster/access/appsession"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
 )
@@ -23,6 +24,7 @@ type handler struct {
 	secure    atomic.Pointer[string] // The HTTPS port to use in redirects.
 	console   atomic.Pointer[string] // The domain whose requests are forwarded to the daemon.
 	daemon    http.Handler
+	sessions  sessions
 	log       *accessLog
 	held      *heldRequests
 	buffers   buffers
@@ -82,8 +84,12 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.health.ServeHTTP(w, r)
 		return
 	}
-	if host := s.console.Load(); host != nil && *host != "" && hostOf(r.Host) == *host {
+	if host := s.consoleDomain(); host != "" && hostOf(r.Host) == host {
 		s.serveConsole(w, r, c)
+		return
+	}
+	sent := takeCredentials(r)
+	if s.servesLoginPath(w, r, c, sent) {
 		return
 	}
 	uri := r.RequestURI
@@ -96,7 +102,9 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x := &exchange{ResponseWriter: w, r: r, client: c, of: s, table: t, target: t.targets[found], start: time.Now(), uri: uri}
 	if m := x.target.pool.now.Load(); len(m.all) == 0 && (m.sleeper != nil || m.recovery != api.RecoveryNone) {
 		x.original = r.Clone(withClient(r.Context(), c))
+		sent.addTo(x.original.Header)
 	}
+	x.credentials = sent
 	x.xff = r.Header["X-Forwarded-For"]
 	x.referer, x.agent = first(r.Header["Referer"]), first(r.Header["User-Agent"])
 	x.upgrade = c.forwarded(r)
@@ -124,11 +132,14 @@ func growStack(index int) byte {
 func (s *handler) succeed(next http.HandlerFunc) {
 	s.passOn.Store(&next)
 	close(s.succeeded)
+	// This process no longer learns of revoked tokens, so the clients with a session must reconnect.
+	time.AfterFunc(endTime, func() { s.sessions.endIf(func(*appsession.Session) bool { return true }) })
 }
 
 // finish counts and logs a request, also one that was aborted by a panic.
 func (s *handler) finish(x *exchange) {
 	x.compression.close()
+	x.admission.release()
 	took := time.Since(x.start)
 	x.target.count.open.Add(-1)
 	if x.passed {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/shoal-cluster/shoal/cluster/access/appsession"
 	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
@@ -66,6 +68,15 @@ func (r *Router) proxyRequestHandler() http.Handler {
 		text, err := r.cfg.Certificates.Challenge(q.Context(), q.FormValue("host"), q.FormValue("token"))
 		answer(w, text, err)
 	})
+	mux.HandleFunc("POST /session", func(w http.ResponseWriter, q *http.Request) {
+		var request appsession.Request
+		var session appsession.Answer
+		err := json.NewDecoder(q.Body).Decode(&request)
+		if err == nil {
+			session, err = r.cfg.AppSession(q.Context(), request)
+		}
+		answer(w, session, err)
+	})
 	mux.HandleFunc("GET /ask", func(w http.ResponseWriter, q *http.Request) {
 		r.cfg.Ask(q.FormValue("service"))
 		answer(w, nil, nil)
@@ -91,15 +102,27 @@ const (
 	maxChallengesPerAddr = 32
 )
 
+// maxLogins and maxLoginsPerAddr limit how many codes and unknown tokens may wait for a manager.
+const (
+	maxLogins        = 256
+	maxLoginsPerAddr = 128
+)
+
 // daemonClient is the client that the proxy process uses to send requests to the daemon.
 type daemonClient struct {
 	*peer
 	places     chan struct{}
 	challenges *connlimit.Limiter
+	logins     *connlimit.Limiter
 }
 
 func newDaemonClient(dir directory) daemonClient {
-	return daemonClient{newPeer(dir, daemonSocket), make(chan struct{}, maxDaemonRequests), connlimit.NewFair(maxChallenges, maxChallengesPerAddr)}
+	return daemonClient{
+		peer:       newPeer(dir, daemonSocket),
+		places:     make(chan struct{}, maxDaemonRequests),
+		challenges: connlimit.NewFair(maxChallenges, maxChallengesPerAddr),
+		logins:     connlimit.NewFair(maxLogins, maxLoginsPerAddr),
+	}
 }
 
 // patient sends a request to the daemon and retries for up to absentTime while the daemon is not listening.
@@ -160,6 +183,14 @@ func (a daemonClient) challenge(ctx context.Context, from net.Addr, host, token 
 	defer func() { <-a.places }()
 	err = a.call(ctx, "challenge?"+url.Values{"host": {host}, "token": {token}}.Encode(), nil, &text)
 	return text, err
+}
+
+func (a daemonClient) session(ctx context.Context, from net.Addr, q appsession.Request) (session appsession.Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, daemonRequestTimeout)
+	defer cancel()
+	defer a.logins.Add(from, cancel).Leave()
+	err = a.call(ctx, "session", q, &session)
+	return session, err
 }
 
 func (a daemonClient) task(ctx context.Context, service string) error {

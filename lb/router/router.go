@@ -22,6 +22,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/shoal-cluster/shoal/cluster/access/appsession"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
@@ -41,7 +42,9 @@ type Config struct {
 	// Console handles browser requests for the web console's domain. The X-Real-Ip header contains the
 	// browser's IP address.
 	Console http.Handler
-	Log     *zap.Logger
+	// AppSession asks a manager for the session of a route with a login.
+	AppSession func(context.Context, appsession.Request) (appsession.Answer, error)
+	Log        *zap.Logger
 
 	// Plain and Secure are the listen addresses for HTTP and HTTPS. The defaults are ":80" and ":443".
 	Plain, Secure string
@@ -91,6 +94,7 @@ type wanted struct {
 	subnets  []netip.Prefix
 	console  string // the domain of the web console
 
+	appLogins    api.AppLogins
 	outOfService bool
 }
 
@@ -117,6 +121,7 @@ func (r *Router) Apply(ctx context.Context, c lb.Change) error {
 		c.Table.Proxies,
 		slices.Concat(c.Table.Subnets, c.Table.IPv6Subnets),
 		c.Table.Console,
+		c.Table.AppLogins,
 		c.Table.OutOfService,
 	}
 	return r.sync(ctx)

@@ -107,8 +107,10 @@ func serve(ctx context.Context, path string, complain func(string, ...any), comp
 		},
 	}
 	p.handler.daemon = toDaemon(dir)
+	p.handler.sessions.ask = daemon.session
 	p.frontend = newFrontend(p.handler, p.handler.succeeded, conns)
 	p.frontend.front = &p.handler.proxies
+	p.frontend.api = newAPITunnel(p.handler, dir)
 	tickets := p.certs.config()
 	p.ports = &ports{serve: func(l net.Listener, secure bool) {
 		if secure {
@@ -231,6 +233,9 @@ func (p *process) update(ctx context.Context, u update) error {
 	defer p.mu.Unlock()
 	if !p.began && !u.All {
 		return errors.New("the reverse proxy process has just started and needs the full list of services")
+	}
+	if u.AppLogins != nil {
+		p.handler.sessions.set(*u.AppLogins)
 	}
 	left := p.handler.tables.update(u)
 	p.certs.set(withConsole(p.handler.tables.now.Load().Hosts(), u.Console))

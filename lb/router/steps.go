@@ -17,6 +17,7 @@ type step func(x *exchange) (answered bool)
 // server at an IP address. limit returns the rate limiter for the middleware with the given name.
 func steps(r *route.Route, mayAsk func(*route.ForwardAuth, netip.Addr) bool, limit func(name string, l route.RateLimit) *limiter) []step {
 	var out []step
+	beforeLogin := r.BeforeLogin() // Each of these middlewares becomes one step.
 	for i, m := range r.Middleware {
 		later := r.Middleware[i+1:]
 		switch {
@@ -55,6 +56,9 @@ func steps(r *route.Route, mayAsk func(*route.ForwardAuth, netip.Addr) bool, lim
 		case m.MaxBody > 0:
 			out = append(out, maxBody(m.MaxBody))
 		}
+	}
+	if r.Login != nil {
+		out = slices.Insert(out, beforeLogin, requireLogin(r.Login))
 	}
 	return out
 }

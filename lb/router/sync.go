@@ -176,12 +176,15 @@ func (r *Router) end(ctx context.Context) error {
 func difference(told *wanted, want wanted) (u update, any bool) {
 	u.Ports, u.Proxies, u.Subnets, u.Console = want.ports, want.proxies, want.subnets, want.console
 	u.OutOfService = want.outOfService
+	if told == nil || !told.appLogins.Equal(want.appLogins) {
+		u.AppLogins = &want.appLogins
+	}
 	if told == nil {
 		u.All, u.Set = true, want.services
 		return u, true
 	}
 	elsewhere := told.ports != want.ports || told.console != want.console || told.outOfService != want.outOfService ||
-		!slices.Equal(told.proxies, want.proxies) || !slices.Equal(told.subnets, want.subnets)
+		!slices.Equal(told.proxies, want.proxies) || !slices.Equal(told.subnets, want.subnets) || u.AppLogins != nil
 	old, now := told.services, want.services // Both lists are sorted by service ID.
 	if len(old) == len(now) && len(old) > 0 && &old[0] == &now[0] {
 		return u, elsewhere

@@ -40,6 +40,12 @@ func (s *handler) switchProtocols(x *exchange, resp *http.Response) error {
 	}
 	buffered, _ := rw.Peek(rw.Reader.Buffered()) // This cannot fail, because it reads nothing.
 	t := &tunnel{x: x.detach(), client: conn, task: task}
+	if a := x.admission; a != nil {
+		t.x.admission = s.sessions.admit(a.session, func() {
+			_ = task.Close()
+			_ = conn.Close()
+		})
+	}
 	go t.copyToTask(bytes.Clone(buffered))
 	go t.copyToClient()
 	return nil
@@ -62,6 +68,7 @@ func (x *exchange) detach() *exchange {
 	rest := *x
 	rest.r = &http.Request{Method: x.r.Method, Host: x.r.Host, Proto: x.r.Proto}
 	rest.ResponseWriter, rest.original, rest.hooks, rest.table, rest.members = nil, nil, nil, nil, nil
+	rest.credentials = credentials{}
 	x.passed = true
 	return &rest
 }

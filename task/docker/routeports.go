@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -49,6 +50,14 @@ func routePorts(state *api.NodeState, e *api.Endpoint) []uint16 {
 	return table.Ports(e.ServiceID)
 }
 
+// routeDigestOf returns the digest of the routing labels in a service's spec, by which the leader recognizes a probe. It leaves
+// out the label that the leader adds for a private preview environment.
+func routeDigestOf(e *api.Endpoint) string {
+	labels := maps.Clone(e.HTTP)
+	delete(labels, api.PrivatePreviewLabel)
+	return api.RouteDigest(labels)
+}
+
 // ingressAddr returns the IP address at which the reverse proxy reaches a task.
 func ingressAddr(state *api.NodeState, t *api.Task) netip.Addr {
 	for _, at := range t.Networks {
@@ -67,7 +76,7 @@ func isFormerRoutePort(state *api.NodeState, taskID string, port uint16) bool {
 		return false
 	}
 	labels := state.Tasks[taskID].Revision.Spec.Labels
-	if !slices.Contains(api.HTTPPorts(labels), port) || api.RouteDigest(api.HTTPLabels(labels)) == api.RouteDigest(e.HTTP) {
+	if !slices.Contains(api.HTTPPorts(labels), port) || api.RouteDigest(api.HTTPLabels(labels)) == routeDigestOf(e) {
 		return false
 	}
 	published := slices.Contains(publishedTargets(state, taskID), api.SocketPort{Protocol: "tcp", Number: port})

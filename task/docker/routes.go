@@ -211,7 +211,7 @@ func (r *routeWatchers) look(ctx context.Context, w *routeWatcher) {
 	}
 	a := state.Tasks[w.taskID]
 	// Without ports, a route may be waiting for the labels of another service.
-	if digest := api.RouteDigest(e.HTTP); digest != w.digest || len(w.ports) == 0 {
+	if digest := routeDigestOf(e); digest != w.digest || len(w.ports) == 0 {
 		w.digest, w.ports = digest, routePorts(state, e)
 	}
 	now, was := r.probe(ctx, w, ingressAddr(state, a.Task), e.FormerHTTPPort), cmp.Or(w.found, &api.RouteProbe{})

@@ -71,7 +71,7 @@ var limits = []struct {
 	},
 	{
 		folders: []string{"network", "lb", "task"},
-		may:     []string{"network", "lb", "task", "cluster/seal", "cluster/rpc", "cluster/content"},
+		may:     []string{"network", "lb", "task", "cluster/seal", "cluster/rpc", "cluster/content", "cluster/access/appsession"},
 		why:     "a node acts only on the state that the leader sends it, and has no access to the store",
 	},
 	{

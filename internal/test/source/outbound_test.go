@@ -72,6 +72,7 @@ var connectingFiles = map[string]string{
 	"internal/sockets/open.go":            clusterAddress,
 	"lb/proxy/backends_linux.go":          clusterAddress,
 	"lb/router/abandoned.go":              clusterAddress,
+	"lb/router/apitunnel.go":              clusterAddress,
 	"lb/router/backend.go":                clusterAddress,
 	"lb/router/console.go":                clusterAddress,
 	"lb/router/control.go":                clusterAddress,
