@@ -24,12 +24,20 @@ func withDataFlag() *flags.Flag {
 }
 
 func allowFlag() *flags.Flag {
-	usage := `Allow a preview environment "ports", or external networks ("outbound"); with data, also "routes"`
+	usage := `Allow a preview environment no login ("public"), "ports", or external networks ("outbound"); with data, also "routes"`
 	return flags.Many("allow", "", "list", usage, parseAllowances)
 }
 
 func parseAllowances(list string) ([]api.Allowance, error) {
-	return isolation.Parse(strings.Split(list, ","))
+	var allowed []api.Allowance
+	for word := range strings.SplitSeq(list, ",") {
+		one := api.Allowance(word)
+		if one != api.AllowPublic && !slices.Contains(isolation.All(), one) {
+			return nil, fmt.Errorf("cannot allow %q: must be public, routes, ports, schedules or outbound", word)
+		}
+		allowed = append(allowed, one)
+	}
+	return allowed, nil
 }
 
 func allowancesOf(in command.Input) []api.Allowance {
@@ -38,8 +46,8 @@ func allowancesOf(in command.Input) []api.Allowance {
 
 func allowCommand() command.Spec {
 	return command.Spec{
-		Name: "allow", Args: "STACK routes|ports|schedules|outbound...",
-		Usage: "Give a preview or an isolated copy of a stack its HTTP routes, published ports, schedules or outbound connections",
+		Name: "allow", Args: "STACK public|routes|ports|schedules|outbound...",
+		Usage: "Make a preview public, or give it or an isolated copy of a stack its routes, ports, schedules or outbound connections",
 		Arity: command.Arity{Min: 2, Max: -1}, Run: runAllow, Examples: allowExamples,
 	}
 }

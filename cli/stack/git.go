@@ -30,7 +30,7 @@ func gitFlags() flags.Set {
 		flags.Text("age-secret", "", "Name of the secret with the age keys that decrypt files in the --git repository"),
 		flags.List("wait-for-check", "", "Deploy a commit of the --git repository only after this check or commit status has succeeded, or none (default: the current checks)"),
 		flags.List("preview-branches", "", "Keep a preview environment for each branch of the --git repository that matches this pattern"),
-		flags.List("preview-allow", "", "Allow the previews of branches \"ports\", or a privilege such as secret:NAME or network:NAME"),
+		flags.List("preview-allow", "", "Allow the previews of branches \"public\", \"ports\", or a privilege such as secret:NAME or network:NAME"),
 	}
 }
 

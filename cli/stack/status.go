@@ -24,6 +24,8 @@ type stackStatus struct {
 	// Release is the latest release. It is nil for a stack that has no recorded release.
 	Release  *api.Release `json:",omitempty"`
 	Services []healthRow
+	// Preview is set if the stack is a preview environment.
+	Preview *api.StackPreview `json:",omitempty"`
 
 	nodes []api.NodeOverview
 }
@@ -75,7 +77,8 @@ func readStatus(ctx context.Context, cli *command.CLI, stack string) (stackStatu
 	if len(releases) > 0 {
 		s.Release = &releases[0]
 	}
-	return s, nil
+	s.Preview, err = findPreview(ctx, cli, stack)
+	return s, err
 }
 
 func (s stackStatus) print(cli *command.CLI) error {
@@ -100,6 +103,7 @@ func (s stackStatus) print(cli *command.CLI) error {
 			line("Endpoints", service.Name+": "+service.Endpoints)
 		}
 	}
+	previewAccessLines(s.Preview, s.Services, line)
 	if len(s.Services) > 0 {
 		p.Line("")
 		table := healthTable(s.Services)

@@ -78,7 +78,7 @@ func TestPortDoesNotBypassRoute(t *testing.T) {
 	u.run("shop", "service update --detach --publish-add 8081:80 shop_admin", 1, refusal)
 	u.run("shop", "service update --detach --publish-rm 80 shop_admin", 0)
 	u.write("shop/compose.yaml", exposed("admin", `"0.0.0.0:2222:22", "8081:80"`, allowList))
-	u.run("shop", upOffline+" --preview a --allow ports", 1, "of service shop--a_admin would let every client bypass")
+	u.run("shop", upOffline+" --preview a --allow ports,public", 1, "of service shop--a_admin would let every client bypass")
 	deploy(`"8081:80"`, "shoal.http: admin.test, shoal.http.port: 80", 0)
 	u.run("shop", "service update --detach --label-add shoal.http.allow=203.0.113.0/24 shop_admin", 1, refusal)
 

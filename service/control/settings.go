@@ -48,6 +48,7 @@ func ClusterSettingLabels() []string {
 		api.ImageGCLabel,
 		api.ImageLimitLabel,
 		api.ConsoleLabel,
+		api.ConsoleAPILabel,
 		api.APIPortLabel,
 		api.AddressesLabel,
 		api.VolumeHomesLabel,
@@ -65,7 +66,8 @@ func ValidateClusterLabels(labels map[string]string) error {
 			return Invalid("label %q: no such swarm setting; the valid settings are %s", label, strings.Join(known, ", "))
 		}
 	}
-	for _, label := range []string{allowPrivileged, TraefikLabels, api.OfflineSecretsLabel, api.PrivateSourceLabel, api.VolumeHomesLabel} {
+	switches := []string{allowPrivileged, TraefikLabels, api.OfflineSecretsLabel, api.PrivateSourceLabel, api.VolumeHomesLabel, api.ConsoleAPILabel}
+	for _, label := range switches {
 		if v, set := labels[label]; set {
 			if _, err := parse.Bool(v); err != nil {
 				return Invalid("label %s=%s: must be true or false", label, v)

@@ -34,6 +34,18 @@ func (d Deployer) Allow(ctx context.Context, stack string, allowed []api.Allowan
 		return nil, err
 	}
 	preview := slices.IndexFunc(previews, func(p api.StackPreview) bool { return p.Stack == stack })
+	if slices.Contains(allowed, api.AllowPublic) {
+		if preview < 0 {
+			return nil, fmt.Errorf("stack %s is no preview: only the label %s gives its routes a login", stack, api.LoginLabel)
+		}
+		if err := run.recordAllowances(ctx, previews[preview], []api.Allowance{api.AllowPublic}); err != nil {
+			return nil, err
+		}
+		d.emit(events.Notice("Preview " + stack + " is public"))
+		if allowed = withoutPublic(allowed); len(allowed) == 0 {
+			return nil, nil
+		}
+	}
 	if preview >= 0 && !previews[preview].HasData {
 		return nil, run.allowPreview(ctx, previews[preview], allowed)
 	}

@@ -22,6 +22,8 @@ type Detached struct{ Stack string }
 type PreviewStarted struct {
 	Preview api.StackPreview
 	Hosts   []string
+	// HasRoutes is also true for routes whose domains the managers choose.
+	HasRoutes bool
 }
 
 // BuildSkipped means that a service already runs an image that was built from the same files.
@@ -55,6 +57,14 @@ func (e PreviewStarted) String() string {
 	text := fmt.Sprintf("Preview %s of stack %s stays until %s", p.Stack, p.Of, p.Until.Local().Format("2006-01-02 15:04 MST"))
 	if len(e.Hosts) > 0 {
 		text += "\nIts hosts: " + strings.Join(slices.Compact(slices.Sorted(slices.Values(e.Hosts))), ", ")
+	}
+	// The password stays out of the text, because the logs of CI jobs are often public.
+	switch {
+	case !e.HasRoutes || !p.IsPrivate():
+	case p.LoginAt != "":
+		text += "\nIt requires the login of " + p.LoginAt
+	default:
+		text += "\nIt requires a password, which 'shoal stack status " + p.Stack + "' shows"
 	}
 	return text
 }

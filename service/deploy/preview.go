@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/compose"
 	"github.com/shoal-cluster/shoal/service/deploy/events"
 )
@@ -63,7 +64,8 @@ func (d *deployment) beginPreview(ctx context.Context) error {
 		return err
 	}
 	d.warnOfFiles(c.notes...)
-	d.emit(PreviewStarted{Preview: made, Hosts: c.hosts})
+	hasRoutes := slices.ContainsFunc(d.stack.Services, func(s compose.Service) bool { return route.Routed(s.Spec.Labels) })
+	d.emit(PreviewStarted{Preview: made, Hosts: c.hosts, HasRoutes: hasRoutes})
 	return nil
 }
 

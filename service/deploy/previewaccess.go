@@ -10,6 +10,7 @@ import (
 	"github.com/docker/docker/api/types/swarm"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/cluster/lib/sets"
 	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/compose"
@@ -86,6 +87,8 @@ func (c *previewConverter) restrict(preview api.StackPreview) {
 		c.dropPorts("no ports are published: " + preview.HowToAllowPorts())
 	case len(preview.Limits.Ports) > 0:
 		c.dropPorts("no ports are published, because the ports in the quota are reserved for the original stack")
+	case preview.IsPrivate() && !preview.HasData: // The isolation may withhold the routes, so the leader decides.
+		c.dropBypasses(preview)
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(c.external))) {
 		if preview.MayJoin(name) {
@@ -94,6 +97,30 @@ func (c *previewConverter) restrict(preview api.StackPreview) {
 		}
 		c.note("no service is attached to the external network %s: %s", name, preview.HowToAllowNetwork(name))
 		c.dropNetwork(name)
+	}
+}
+
+// dropBypasses removes the published ports that would let clients reach a route's tasks without the preview's login.
+func (c *previewConverter) dropBypasses(preview api.StackPreview) {
+	hasPorts := false
+	for i := range c.stack.Services {
+		s := &c.stack.Services[i].Spec
+		bypasses := route.RoutedPorts(s, s.Labels)
+		for _, p := range bypasses {
+			c.note("service %s does not publish port %d, which would bypass the login: %s", s.Name, p.TargetPort, preview.HowToAllowPublic())
+		}
+		if len(bypasses) > 0 {
+			s.EndpointSpec.Ports = sets.Without(s.EndpointSpec.Ports, bypasses)
+		}
+		if len(api.PortsOf(s)) > 0 {
+			hasPorts = true
+		} else if len(bypasses) > 0 {
+			removePorts(s)
+			delete(s.Labels, api.ProxyProtocolLabel)
+		}
+	}
+	if !hasPorts {
+		c.notes = sets.Without(c.notes, []string{"preview: " + fmt.Sprintf(chosenPorts, c.stack.Name)})
 	}
 }
 
@@ -134,7 +161,7 @@ func (c *previewConverter) dropNetwork(external string) {
 // plannedPreview returns the record that a deployment of the preview environment would get, for a dry run. The leader checks
 // a dry run against the record that it has, so --allow counts only for a new preview.
 func (d *deployment) plannedPreview(ctx context.Context) api.StackPreview {
-	preview := api.StackPreview{Stack: d.stack.Name, Of: d.asPreview.of}
+	preview := api.StackPreview{Stack: d.stack.Name, Of: d.asPreview.of, Password: secret.New(secret.Placeholder)}
 	preview.Allow(d.asPreview.allowed)
 	previews, _ := d.cluster.StackPreviews(ctx) // The next request of the plan reports an error that lasts.
 	if i := slices.IndexFunc(previews, func(p api.StackPreview) bool { return p.Stack == d.stack.Name }); i >= 0 {
@@ -151,8 +178,22 @@ func (d *deployment) plannedPreview(ctx context.Context) api.StackPreview {
 // allowPreview records what the next deployments of a preview environment without data may have.
 func (d *deployment) allowPreview(ctx context.Context, preview api.StackPreview, allowed []api.Allowance) error {
 	if !slices.Contains(allowed, api.AllowPorts) && !slices.Contains(allowed, api.AllowOutbound) {
-		return fmt.Errorf("preview %s has no copy of real data, so only its ports and its external networks (outbound) are restricted", preview.Stack)
+		return fmt.Errorf("preview %s has no copy of real data, so only its ports and its external networks (outbound) are restricted, "+
+			"and it has a login (public)", preview.Stack)
 	}
+	if err := d.recordAllowances(ctx, preview, allowed); err != nil {
+		return err
+	}
+	d.warn(fmt.Sprintf("preview %s gets this with its next deployment: deploy it again, or push to its branch", preview.Stack))
+	return nil
+}
+
+// withoutPublic returns the allowances that concern the isolation of a stack.
+func withoutPublic(allowed []api.Allowance) []api.Allowance {
+	return sets.Without(allowed, []api.Allowance{api.AllowPublic})
+}
+
+func (d *deployment) recordAllowances(ctx context.Context, preview api.StackPreview, allowed []api.Allowance) error {
 	name := strings.TrimPrefix(preview.Stack, api.PreviewStack(preview.Of, ""))
 	made, err := d.cluster.BeginStackPreview(ctx, api.StackPreviewRequest{Of: preview.Of, Name: name, Allow: allowed})
 	switch {
@@ -161,6 +202,5 @@ func (d *deployment) allowPreview(ctx context.Context, preview api.StackPreview,
 	case made.Ending:
 		return fmt.Errorf("preview %s is being removed", preview.Stack)
 	}
-	d.warn(fmt.Sprintf("preview %s gets this with its next deployment: deploy it again, or push to its branch", preview.Stack))
 	return nil
 }

@@ -34,7 +34,7 @@ func (d *deployment) isolatePreview(ctx context.Context, c *previewConverter, ha
 		}
 		c.keepImageVolumes(c.of, originals)
 	}
-	allowed := slices.Clone(c.allowed)
+	allowed := slices.Clone(withoutPublic(c.allowed))
 	for _, s := range running {
 		earlier, _ := isolation.Allowed(s.Spec.Labels)
 		allowed = append(allowed, earlier...)

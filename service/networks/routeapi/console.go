@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/acme"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/lb/route"
 	"github.com/shoal-cluster/shoal/service/control"
@@ -16,8 +17,11 @@ import (
 // The web console needs a domain that no service uses: see api.Cluster.Console.
 
 // CheckConsole refuses a new domain for the console if a service already has a route for that domain, or if
-// no node can serve it.
+// no node can serve it. It also refuses to remove a domain that is still needed.
 func CheckConsole(c *control.Control, v *store.View, was, is *swarm.Spec) error {
+	if err := checkConsoleUsers(v, was, is); err != nil {
+		return err
+	}
 	host := is.Labels[api.ConsoleLabel]
 	if host == "" || host == was.Labels[api.ConsoleLabel] {
 		return nil
@@ -66,6 +70,9 @@ func consoleRoute(c *control.Control, certs map[string]acme.Status) []api.HTTPRo
 		return nil
 	}
 	one := api.HTTPRoute{Service: api.ConsoleRoute, Name: api.ConsoleRoute, Rule: "Host(`" + host + "`)", HTTPS: true}
+	if cluster := c.View().Cluster(); cluster.ServesAPIOnConsole() {
+		_, one.APIPin, _ = ca.PinnedKey(cluster.RootCA.Key.Reveal()) // A client that asks for this key gets the error.
+	}
 	if s, ok := certs[host]; ok {
 		one.Certificates = []api.RouteCertificate{certificateOf(host, s)}
 	}

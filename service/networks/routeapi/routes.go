@@ -70,6 +70,9 @@ func Validate(s *swarm.ServiceSpec) error {
 	if labels == nil {
 		return nil
 	}
+	if _, isSet := labels[api.PrivatePreviewLabel]; isSet {
+		return control.Invalid("label %s: only the managers set this label: for a login, use %s=true", api.PrivatePreviewLabel, api.LoginLabel)
+	}
 	_, problems := route.Compile([]route.Service{{ID: s.Name, Name: s.Name, Labels: labels}})
 	for _, p := range problems {
 		if refused(p) {

@@ -67,6 +67,13 @@ func keepRouteGuards(earlier, present map[string]string) {
 	if !hasOwnRoutes && !api.TraefikRoutes(earlier) {
 		return
 	}
+	if api.AsksForLogin(present) && !api.AsksForLogin(earlier) {
+		earlier[api.LoginLabel] = present[api.LoginLabel]
+		delete(earlier, api.LoginExceptLabel)
+		if paths := present[api.LoginExceptLabel]; paths != "" {
+			earlier[api.LoginExceptLabel] = paths
+		}
+	}
 	for _, label := range route.AccessLabels() {
 		if hasOwnRoutes && earlier[label] == "" && present[label] != "" {
 			earlier[label] = present[label]

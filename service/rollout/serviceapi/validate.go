@@ -440,6 +440,11 @@ func allowSettings(v *store.View, spec, old *swarm.ServiceSpec) error {
 			return err
 		}
 	}
+	if spec.Labels[api.LoginLabel] != "" && (old == nil || old.Labels[api.LoginLabel] == "") {
+		if err := v.RequireVersion(api.Version07, "the label "+api.LoginLabel); err != nil {
+			return err
+		}
+	}
 	if specs.NeedsRanges(spec) && (old == nil || !specs.NeedsRanges(old)) {
 		if err := v.RequireVersion(api.Version07, "a large range of ports, or a range in the label "+api.HostIPLabel+","); err != nil {
 			return err

@@ -30,10 +30,11 @@ func checkWorkflow(c *control.Control, s *api.GitSpec) error {
 			return control.Invalid("--preview-branches %.80q: must be one name of a branch, in which * matches any text, such as feature/*", pattern)
 		}
 	}
-	// Published ports are no privilege: the owner of a stack can always have them.
-	privileges := slices.DeleteFunc(slices.Clone(s.PreviewAllow), func(entry string) bool { return entry == api.PreviewPorts })
+	// Published ports and public routes are no privilege: the owner of a stack can always have them.
+	isFree := func(entry string) bool { return entry == api.PreviewPorts || entry == api.PreviewPublic }
+	privileges := slices.DeleteFunc(slices.Clone(s.PreviewAllow), isFree)
 	if err := access.CheckAllow(privileges); err != nil {
-		return control.Invalid("--preview-allow takes %s or a privilege: %v", api.PreviewPorts, err)
+		return control.Invalid("--preview-allow takes %s, %s or a privilege: %v", api.PreviewPublic, api.PreviewPorts, err)
 	}
 	for _, entry := range privileges {
 		if err := c.MayAllowBranches(s.Stack, entry); err != nil {

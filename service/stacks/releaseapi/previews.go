@@ -74,11 +74,16 @@ func BeginPreviewWith(
 				return err
 			}
 		}
-		if len(req.Allow) > 0 && !p.HasData {
+		if len(req.Allow) > 0 && !p.HasData || slices.Contains(req.Allow, api.AllowPublic) {
 			if err := c.May(access.Update, access.Services, "", req.Of); err != nil {
 				return fmt.Errorf("%w; only the owner of stack %s can allow its previews more", err, req.Of)
 			}
 			p.Allow(req.Allow)
+		}
+		if !ok {
+			if err := makePrivate(v, p); err != nil {
+				return err
+			}
 		}
 		p.TTL = cmp.Or(req.TTL, p.TTL)
 		p.Until = c.Now().Add(p.TTL).UTC()
@@ -92,7 +97,7 @@ func BeginPreviewWith(
 			)
 		}
 		err := orchestrator.InheritQuota(tx, p)
-		made = control.WithBranchAllowances(v, p)
+		made = shownPreview(v, p, hasOwnProxy(v))
 		return errors.Join(err, tx.Put(p), change(tx, !ok))
 	})
 	return made, err
@@ -166,8 +171,10 @@ func hasVolumes(v *store.View, stack string) bool {
 // Previews returns the preview environments that the caller is allowed to see.
 func Previews(c *control.Control) []api.StackPreview {
 	out := []api.StackPreview{}
+	v := c.View()
+	ownProxy := v.StackPreviews.Len() > 0 && hasOwnProxy(v)
 	for p := range c.Visible().StackPreviews.All() {
-		out = append(out, control.WithBranchAllowances(c.View(), p))
+		out = append(out, shownPreview(v, p, ownProxy))
 	}
 	return out
 }
