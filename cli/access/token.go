@@ -105,6 +105,9 @@ func showSecret(ctx context.Context, cli *command.CLI, in command.Input, made ap
 		host = cli.Host()
 	}
 	if hostErr == nil && host == "" {
+		host, hostErr = consoleAPIHost(ctx, cli)
+	}
+	if hostErr == nil && host == "" {
 		defer fmt.Fprintf(cli.Err, "The API port is closed. To use the token from CI or another machine, run %s.\n", command.OpenAPICommand)
 	}
 	if in.Changed("format") {
@@ -117,6 +120,19 @@ func showSecret(ctx context.Context, cli *command.CLI, in command.Input, made ap
 	}
 	fmt.Fprintf(cli.Err, "\nThis secret cannot be shown again.%s Use it with SHOAL_TOKEN, or \"shoal login\".\n", until)
 	return nil
+}
+
+// consoleAPIHost returns the URL of the API on the console's domain, or "" if the cluster does not serve it there.
+func consoleAPIHost(ctx context.Context, cli *command.CLI) (string, error) {
+	docker, err := cli.API()
+	if err != nil {
+		return "", err
+	}
+	settings, err := docker.SwarmInspect(ctx)
+	if cluster := (&api.Cluster{Spec: settings.Spec}); err == nil && cluster.ServesAPIOnConsole() {
+		return "tcp://" + cluster.Console() + ":443", nil
+	}
+	return "", err
 }
 
 func runTokenRotate(ctx context.Context, cli *command.CLI, in command.Input) error {

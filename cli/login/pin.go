@@ -12,6 +12,7 @@ import (
 	"github.com/docker/docker/client"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
 // PinnedClient returns an HTTP client that verifies the cluster by the pin (hash) of its root certificate.
@@ -24,8 +25,10 @@ func PinnedClient(pin, host string) *http.Client {
 // PinnedTLS returns the TLS settings of PinnedClient.
 func PinnedTLS(pin, host string) *tls.Config {
 	return &tls.Config{
-		MinVersion:         tls.VersionTLS12,
-		ServerName:         host,
+		MinVersion: tls.VersionTLS12,
+		ServerName: host,
+		// The first protocol makes the reverse proxy of a node pass the connection on to a manager.
+		NextProtos:         []string{api.APIProtocol, "http/1.1"},
 		InsecureSkipVerify: true, // VerifyConnection verifies the server against the pinned root certificate instead
 		VerifyConnection:   func(cs tls.ConnectionState) error { return verifyPin(pin, host, cs.PeerCertificates) },
 	}
@@ -73,7 +76,8 @@ func verifyPin(pin, host string, chain []*x509.Certificate) error {
 	}
 	if !found || len(chain) == 0 {
 		return errors.New("the server does not belong to the cluster that issued the token, or the cluster's root certificate " +
-			"has been replaced: ask an administrator for a new token or certificate pin")
+			"has been replaced: ask an administrator for a new token or certificate pin, or, if this is the console's domain, " +
+			`to run "shoal swarm update --ui-api"`)
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{DNSName: host, Roots: roots, Intermediates: between})
 	return err

@@ -1,9 +1,14 @@
 package swarm
 
 import (
+	"context"
+	"errors"
+	"slices"
+
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
 
@@ -30,5 +35,27 @@ func showConsole(cli *command.CLI, labels map[string]string) error {
 	p.Line("To let users log in to the console, register this redirect URL with the OpenID Connect provider:")
 	p.Line("")
 	p.Line("    https://%s/login/back", host)
+	return p.Flush(cli.Out)
+}
+
+// showConsoleAPI prints the commands with which a CI job gets the cluster's binary, and uses the API on the console's domain.
+func showConsoleAPI(ctx context.Context, cli *command.CLI, host string) error {
+	routes, err := cli.Cluster().HTTPRoutes(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(routes, func(r api.HTTPRoute) bool { return r.APIPin != "" })
+	if i < 0 {
+		return errors.New("the cluster does not report the key of its API: run the command again")
+	}
+	var p format.Page
+	p.Line("")
+	p.Line("With a token in SHOAL_TOKEN, a Linux machine gets the cluster's binary and uses the API with these commands.")
+	p.Line("curl accepts only the managers' key, in place of a certificate. The commands contain no secret.")
+	p.Line("")
+	p.Line(`    curl -fsS -o shoal -H "Authorization: Bearer $SHOAL_TOKEN" --connect-to ::%s: \`, host)
+	p.Line("        -k --pinnedpubkey %s https://%s%s", routes[i].APIPin, api.APIServerName, endpoint.DownloadBinary.Path)
+	p.Line("    chmod +x shoal")
+	p.Line("    SHOAL_HOST=tcp://%s:443 ./shoal service ls", host)
 	return p.Flush(cli.Out)
 }

@@ -53,6 +53,7 @@ func updateFlags() flags.Set {
 		flags.Int("task-history-limit", "Task history retention limit").WithDefault("5"),
 		flags.Bool("volume-homes", "", "Keep new single-replica services on the node that has their volumes (true|false)"),
 		flags.Text("ui", "", `Domain at which all nodes serve the web console, such as ops.example.com; "" disables it`),
+		flags.Bool("ui-api", "", "Serve the API and the cluster's binary on the console's domain, too (true|false)"),
 	)
 }
 
@@ -88,6 +89,11 @@ func runUpdate(ctx context.Context, cli *command.CLI, api command.API, in comman
 	}
 	if in.Changed("ui") {
 		if err := showConsole(cli, cluster.Spec.Labels); err != nil {
+			return err
+		}
+	}
+	if in.Bool("ui-api") {
+		if err := showConsoleAPI(ctx, cli, cluster.Spec.Labels[consoleLabel]); err != nil {
 			return err
 		}
 	}
@@ -177,6 +183,11 @@ func applyUpdateFlags(in command.Input, spec *swarm.Spec) error {
 	}
 	if in.Changed("ui") {
 		setLabel(spec, consoleLabel, in.Text("ui"))
+	}
+	if in.Bool("ui-api") {
+		setLabel(spec, api.ConsoleAPILabel, "true")
+	} else if in.Changed("ui-api") {
+		setLabel(spec, api.ConsoleAPILabel, "")
 	}
 	if in.Changed("image-limit") {
 		setLabel(spec, "shoal.image-limit", in.Text("image-limit"))

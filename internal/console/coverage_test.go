@@ -19,7 +19,7 @@ import (
 var notInConsole = map[string][]string{
 	"programs and other nodes call it, not people": {
 		"Metrics", "ScrapeTargets", "CallWebhook", "RecordWebhookCall", "NodeLogs", "AddScanReport", "NodeProxyStatus", "ManagerAddresses",
-		"ContentStatus", "AwaitChange",
+		"ContentStatus", "AwaitChange", "DownloadBinary",
 	},
 	"it reads or writes files, keys or ports on the user's machine": {
 		"SignalTask", "TaskProcesses",

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	grants "github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/access/appsession"
 	"github.com/shoal-cluster/shoal/cluster/lib/build"
 	"github.com/shoal-cluster/shoal/cluster/lib/connlimit"
 	"github.com/shoal-cluster/shoal/cluster/lib/inprocess"
@@ -28,6 +29,9 @@ type SiteConfig struct {
 	Host func() string
 	// Issuers returns the identity providers that users can log in with.
 	Issuers func() []grants.Issuer
+	// AppCode returns the code with which the owner of a token gets a session at a route with a login. It fails unless the
+	// attempt's host has such a route.
+	AppCode func(ctx context.Context, token string, attempt appsession.Attempt) (string, error)
 	Build   build.Info
 	Log     *zap.Logger
 }
@@ -55,6 +59,7 @@ func NewSite(c SiteConfig) (http.Handler, error) {
 	mux.HandleFunc("POST /login", s.withToken)
 	mux.HandleFunc("GET /login/with", s.redirectToProvider)
 	mux.HandleFunc("GET "+returnPath, s.handleProviderCallback)
+	mux.HandleFunc("GET "+appsession.ConsolePath, s.logInToApp)
 	mux.HandleFunc("POST /logout", s.logOut)
 	mux.HandleFunc("/", s.serve)
 	return s.onlyHost(secure(http.NewCrossOriginProtection().Handler(mux))), nil
@@ -86,23 +91,29 @@ func loggedIn(ctx context.Context) bool { return ctx.Value(servedKey{}) != nil }
 
 // serve serves the console's pages to logged-in users, and asks other users to log in.
 func (s *site) serve(w http.ResponseWriter, r *http.Request) {
-	token := credential(r)
+	if token, isLoggedIn := s.viewerToken(w, r); isLoggedIn {
+		s.api.ServeHTTP(w, asViewer(r, token))
+	}
+}
+
+// viewerToken returns the valid token of a browser. Without one, it responds with the login.
+func (s *site) viewerToken(w http.ResponseWriter, r *http.Request) (token string, isLoggedIn bool) {
+	token = credential(r)
 	if token == "" {
 		s.requireLogin(w, r, http.StatusUnauthorized, "")
-		return
+		return "", false
 	}
 	if end := idprovider.TokenExpiry(token); !end.IsZero() && time.Now().After(end) {
-		if navigates(r) && s.renew(w, r, token) {
-			return
+		if !navigates(r) || !s.renew(w, r, token) {
+			s.requireLogin(w, r, http.StatusUnauthorized, "Your session has expired.")
 		}
-		s.requireLogin(w, r, http.StatusUnauthorized, "Your session has expired.")
-		return
+		return "", false
 	}
 	if status, why := s.check(r, token); status != http.StatusOK {
 		s.requireLogin(w, r, status, why)
-		return
+		return "", false
 	}
-	s.api.ServeHTTP(w, asViewer(r, token))
+	return token, true
 }
 
 // navigates reports whether the request is a top-level page navigation, which can be redirected to another page.

@@ -79,7 +79,10 @@ func newWeb(t *testing.T) *web {
 	p.Person(time.Hour, map[string]any{"sub": "42", "email": "ann@example.com", "groups": []string{"ops"}})
 	i := access.Issuer{URL: p.URL, ClientID: idp.ClientID, CA: p.CA, Roles: []string{"group=ops:admin"}}
 	g := &gate{t: t, issuer: i, logins: idtoken.New(time.Now)}
-	h, err := console.NewSite(console.SiteConfig{API: g, Host: func() string { return host }, Issuers: func() []access.Issuer { return []access.Issuer{i} }, Log: zap.NewNop()})
+	h, err := console.NewSite(console.SiteConfig{
+		API: g, Host: func() string { return host }, Issuers: func() []access.Issuer { return []access.Issuer{i} },
+		AppCode: appCode, Log: zap.NewNop(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

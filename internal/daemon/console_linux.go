@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/rpc"
 	"github.com/shoal-cluster/shoal/internal/console"
 	"github.com/shoal-cluster/shoal/internal/httpapi"
+	"github.com/shoal-cluster/shoal/lb/router"
 )
 
 // consoleMount is the URL path prefix at which managers serve the web console requests that other nodes
@@ -31,13 +32,16 @@ type consoleHandler struct {
 	own       http.Handler // serves the web console on this node while the node is a manager; set before the first request
 	isManager func() bool
 	managers  atomic.Pointer[rpc.AnyManager] // nil if the node is not in a cluster
+	// apps is the login in front of routes, which begins at the console.
+	apps appSessions
 }
 
 // serve sets up the web console on top of the node's own API, for use while the node is a manager.
 func (b *consoleHandler) serve(api http.Handler, n *node, info build.Info, log *zap.Logger) error {
 	b.isManager = func() bool { return n.Replica() != nil }
+	b.apps.serve(n)
 	site, err := console.NewSite(console.SiteConfig{
-		API: httpapi.AsNetworkClients(api), Build: info, Log: log,
+		API: httpapi.AsNetworkClients(api), AppCode: b.apps.authority.IssueCode, Build: info, Log: log,
 		Host: func() string {
 			if c := n.Replica(); c != nil && c.View().Cluster() != nil {
 				return c.View().Cluster().Console()
@@ -51,8 +55,19 @@ func (b *consoleHandler) serve(api http.Handler, n *node, info build.Info, log *
 			return nil
 		},
 	})
-	b.own = withHooks(site, httpapi.AsNetworkClients(api))
+	b.own = withTunnel(withHooks(site, httpapi.AsNetworkClients(api)), &n.apiTunnel)
 	return err
+}
+
+// withTunnel routes the connections of API clients to the tunnel, and all other requests to the console.
+func withTunnel(site, tunnel http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == router.APITunnelPath {
+			tunnel.ServeHTTP(w, r)
+			return
+		}
+		site.ServeHTTP(w, r)
+	})
 }
 
 // withHooks routes webhook calls on the web console's domain to the API, and all other requests to the console.

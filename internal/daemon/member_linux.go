@@ -321,7 +321,7 @@ func (a *assembly) serveNodes(facts *collect.Node) func(context.Context) error {
 	endpoints := workerEndpoints(collect.NewProber(facts), a.followedEpoch, a.peers.managers, a.source, a.volumes, a.keeper)
 	if a.manager != nil {
 		rules = a.manager.rules
-		endpoints = a.manager.endpoints(endpoints, a.api, a.browsers.own)
+		endpoints = a.manager.endpoints(append(endpoints, a.browsers.apps.endpoint()), a.api, a.browsers.own)
 	}
 	return func(ctx context.Context) error { return rpc.Serve(ctx, a.peers.node.Port, rules, endpoints, a.log) }
 }
@@ -389,6 +389,7 @@ func (a *assembly) work() []func(context.Context) error {
 		func(ctx context.Context) error { return a.keeper.Run(ctx, a.intake.resume) },
 		func(ctx context.Context) error { return a.intake.certs.Run(ctx, a.keeper.Certificates()) },
 		func(ctx context.Context) error { return a.browsers.join(ctx, a.peers.client) },
+		func(ctx context.Context) error { return a.browsers.apps.join(ctx, a.peers.client, a.peers.managers) },
 		func(ctx context.Context) error { return a.journal.Run(ctx, auditSender(leader)) },
 		func(ctx context.Context) error { return a.peers.hosts.Run(ctx, a.peers.node.Port) },
 		func(ctx context.Context) error { return l.attachments.Run(ctx, l.plugin.InUse) },

@@ -29,6 +29,7 @@ type node struct {
 	machine   *collect.Machine
 	dataPlane string
 	apiPort   apiPort
+	apiTunnel apiTunnel
 	joinedAt  atomic.Value // a time.Time; see api.JoinedAtHeader
 }
 
@@ -37,6 +38,7 @@ func (n *node) adopt(m *member) *member {
 	n.joinedAt.Store(time.Now())
 	if m.manager != nil {
 		m.work = append(m.work, func(ctx context.Context) error { return n.apiPort.follow(ctx, m.manager.store) })
+		m.work = append(m.work, func(ctx context.Context) error { return n.apiTunnel.follow(ctx, m.manager.store, &n.apiPort) })
 	}
 	return m
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -29,7 +28,7 @@ var routerCommand = []string{"system", "router"}
 
 func routerDir(dataDir string) string { return filepath.Join(dataDir, "router") }
 
-func routerConfig(dataDir, api string, certificates router.Certificates, ask func(service string), console http.Handler, log *zap.Logger) router.Config {
+func routerConfig(dataDir, api string, certificates router.Certificates, ask func(service string), console *consoleHandler, log *zap.Logger) router.Config {
 	var command []string
 	if exe, err := os.Executable(); err == nil {
 		command = append([]string{exe}, routerCommand...)
@@ -38,7 +37,10 @@ func routerConfig(dataDir, api string, certificates router.Certificates, ask fun
 	if abs, err := filepath.Abs(api); err == nil {
 		api = abs
 	}
-	return router.Config{Dir: routerDir(dataDir), API: api, Command: command, Certificates: certificates, Ask: ask, Console: console, Log: log}
+	return router.Config{
+		Dir: routerDir(dataDir), API: api, Command: command, Certificates: certificates, Ask: ask,
+		Console: console, AppSession: console.apps.ask, Log: log,
+	}
 }
 
 // certificateSource is a function that answers the built-in reverse proxy's requests for TLS certificates and

@@ -13,6 +13,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/ca"
 	"github.com/shoal-cluster/shoal/service/nodes/clusterapi"
 )
 
@@ -79,16 +81,16 @@ func (g *clusterAuth) APICertificate(name string, local net.IP) (*tls.Certificat
 			addrs = append(addrs, ip)
 		}
 	}
-	called := self.NodeID + " " + strings.Join(names, " ") + " " + local.String()
+	key, pin, err := g.keyFor(c.View().Cluster(), name)
+	if err != nil {
+		return nil, fmt.Errorf("create the API server's key: %w", err)
+	}
+	called := self.NodeID + " " + strings.Join(names, " ") + " " + local.String() + " " + pin
 	g.mu.Lock()
 	kept := g.kept[called]
 	g.mu.Unlock()
 	if clusterapi.APICertificateGood(c, kept) {
 		return kept, nil
-	}
-	key, err := g.key()
-	if err != nil {
-		return nil, fmt.Errorf("create the API server's key: %w", err)
 	}
 	// Sign without holding the lock, so that other TLS handshakes do not have to wait.
 	cert, err := clusterapi.APICertificate(c, key, self.NodeID, names, addrs)
@@ -102,4 +104,13 @@ func (g *clusterAuth) APICertificate(name string, local net.IP) (*tls.Certificat
 	}
 	g.kept[called] = cert
 	return cert, nil
+}
+
+// keyFor returns the server's key for a server name. pin is "" unless clients pin that key.
+func (g *clusterAuth) keyFor(cluster *api.Cluster, name string) (key crypto.Signer, pin string, err error) {
+	if cluster != nil && strings.EqualFold(name, api.APIServerName) {
+		return ca.PinnedKey(cluster.RootCA.Key.Reveal())
+	}
+	key, err = g.key()
+	return key, "", err
 }

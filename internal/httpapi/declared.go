@@ -36,6 +36,7 @@ func (s *server) serverRoutes() routeTable {
 		bind(endpoint.FullBackups, s.listFullBackups),
 
 		bindRaw(endpoint.CallWebhook.Spec, s.hookCall),
+		bindRaw(endpoint.DownloadBinary.Spec, downloadBinary),
 		bindRaw(endpoint.SaveBackup.Spec, s.saveBackup),
 		bindRaw(endpoint.RestoreBackup.Spec, s.restoreBackup),
 		bindRaw(endpoint.Metrics.Spec, s.serveMonitor),
