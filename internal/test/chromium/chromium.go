@@ -17,12 +17,12 @@ import (
 const startTime = 2 * time.Minute
 
 // Start starts a headless browser. The returned context is for chromedp functions, and the returned end
-// function stops the browser.
-func Start(ctx context.Context) (tab context.Context, end func(), err error) {
+// function stops the browser. more has further options.
+func Start(ctx context.Context, more ...chromedp.ExecAllocatorOption) (tab context.Context, end func(), err error) {
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.NoSandbox, // Chromium's sandbox must be disabled because the tests run as root.
 		chromedp.WSURLReadTimeout(startTime))
-	ctx, stop := chromedp.NewExecAllocator(ctx, opts...)
+	ctx, stop := chromedp.NewExecAllocator(ctx, append(opts, more...)...)
 	tab, closeTab := chromedp.NewContext(ctx)
 	end = func() {
 		closeTab()

@@ -24,10 +24,10 @@ type viewer struct {
 }
 
 // newViewer starts a browser.
-func newViewer(t *testing.T) *viewer {
+func newViewer(t *testing.T, options ...chromedp.ExecAllocatorOption) *viewer {
 	t.Helper()
 	testenv.Need(t, testenv.Programs("chromium"))
-	tab, end, err := chromium.Start(t.Context())
+	tab, end, err := chromium.Start(t.Context(), options...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,12 +21,14 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
-// TestConsoleDomain tests the logins and webhooks at the console's domain, through a worker.
+// TestConsoleDomain tests the logins, the webhooks and the API at the console's domain, through a worker.
 func TestConsoleDomain(t *testing.T) {
 	t.Parallel()
 	bed := swarmOf(t, 1, 1)
 	t.Run("login", func(t *testing.T) { consoleLogin(t, bed) })
 	t.Run("git webhook", func(t *testing.T) { gitWithToken(t, bed) })
+	t.Run("API", func(t *testing.T) { apiOnConsoleDomain(t, bed) })
+	t.Run("app login", func(t *testing.T) { appLogin(t, bed) })
 }
 
 // consoleLogin checks that a user can log in to the web console at the cluster's console domain,

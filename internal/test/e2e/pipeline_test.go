@@ -165,7 +165,13 @@ func TestBranchToProduction(t *testing.T) {
 	p.repo.Git("switch", "--create", "feature/cart")
 	commit := p.commitGreeting("Cart!")
 	p.callWebhook()
-	p.serves(p.awaitSuccess(commit, `staging--feature-cart-\w+`), "Cart!")
+	preview := p.awaitSuccess(commit, `staging--feature-cart-\w+`)
+	password := p.must(`shoal stack status --format '{{.Preview.Password.Reveal}}' $(shoal stack ls --format '{{.Name}}' | grep -e --)`)
+	p.serves("--user preview:"+password+" "+preview, "Cart!")
+	p.awaitOutput("curl -sk --connect-to ::"+p.bed.Host(0).IP.String()+": "+preview, "401")
+	if strings.Contains(p.repo.Statuses(), password) {
+		t.Errorf("a commit status has the password:\n%s", p.repo.Statuses())
+	}
 	if status := p.follow("Push a branch"); !strings.Contains(status, "feature/cart: stack staging--feature-cart-") {
 		t.Errorf("the status does not list the preview:\n%s", status)
 	}

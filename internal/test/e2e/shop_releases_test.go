@@ -102,7 +102,7 @@ func (o *shopOwner) deployStaging(t *testing.T) error {
 // deployPreview deploys and removes a preview environment with the limited token of the CI job.
 func (o *shopOwner) deployPreview(t *testing.T) error {
 	const shoal = `shoal --token "$(cat ~/ci.token)"`
-	if err := o.expect(t, 0, shoal+" up -p shop --preview pr-42 --ttl 3d"); err != nil {
+	if err := o.expect(t, 0, shoal+" up -p shop --preview pr-42 --ttl 3d --allow public"); err != nil {
 		return err
 	}
 	if err := o.checkEnvironment(t, "shop--pr-42", "pr-42.shop.test"); err != nil {

@@ -78,7 +78,7 @@ func TestReleases(t *testing.T) {
 	}
 	contains(t, shoal("stack history --no-trunc shop"), "rollback to 1", "+new", "-old", "web: another build of shop:latest", "secret shop-password: version 2")
 
-	contains(t, deploy("two", "preview", "new", "--preview", "pr-42"), "Its hosts: pr-42.shop.example.com")
+	contains(t, deploy("two", "preview", "new", "--preview", "pr-42", "--allow", "public"), "Its hosts: pr-42.shop.example.com")
 	b := browser(t, client, h, nil, false)
 	for _, c := range []struct{ host, stack, version string }{{"shop.example.com", "shop", "one"}, {"pr-42.shop.example.com", "shop--pr-42", "two"}} {
 		testbed.Eventually(t, patience, func() error {

@@ -146,7 +146,7 @@ func dnsChallenges(t *testing.T, b *dnsBed) {
 	stack := b.write("stack.yml", fmt.Sprintf(
 		"services: {web: {image: %q, deploy: {update_config: {monitor: 1ms}, labels: {shoal.http: vpn.shop.test}}}}", testbed.WebV1))
 	contains(t, manager.Shoal("stack", "plan", "--resolve-image", "never", "-c", stack, "shop").Stdout, "with a DNS challenge (exec)")
-	testbed.Must(t, manager.Shoal("stack", "deploy", "--resolve-image", "never", "--preview", "pr-1", "-c", stack, "shop"))
+	testbed.Must(t, manager.Shoal("stack", "deploy", "--resolve-image", "never", "--preview", "pr-1", "--allow", "public", "-c", stack, "shop"))
 	b.awaitHTTPS(manager, "*.lab.shop.test", "any.lab.shop.test")
 	b.awaitHTTPS(manager, "pr-1.vpn.shop.test", "pr-1.vpn.shop.test")
 	contains(t, manager.Shoal("http", "ls").Stdout, "(*.vpn.shop.test)")

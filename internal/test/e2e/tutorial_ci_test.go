@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"fmt"
-	"net/http"
 	"os"
 	"regexp"
 	"strings"
@@ -19,8 +17,8 @@ type ciJob struct {
 	Steps []struct{ Uses, Run string }
 }
 
-// ciRecipe returns the command that creates the token, and the job, from docs/guides/git-and-ci.md.
-func ciRecipe(t *testing.T) (createToken string, job ciJob) {
+// ciRecipe returns the administrator's commands, and the job, from docs/guides/git-and-ci.md.
+func ciRecipe(t *testing.T) (setUp string, job ciJob) {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/guides/git-and-ci.md")
 	if err != nil {
@@ -41,11 +39,12 @@ func ciRecipe(t *testing.T) (createToken string, job ciJob) {
 // starts without shoal, a login or the project's password.
 func deployFromCI(t *testing.T, bed *testbed.Bed, folder *testbed.Project) {
 	manager := bed.Host(0)
-	createToken, job := ciRecipe(t)
+	setUp, job := ciRecipe(t)
+	printed := testbed.Must(t, folder.Shell(strings.ReplaceAll(setUp, ".example.com", ".test")))
 	settings := strings.NewReplacer(
-		"${{ secrets.SHOAL_TOKEN }}", strings.TrimSpace(testbed.Must(t, folder.Shell(createToken))),
-		"${{ vars.SHOAL_HOST }}", "tcp://"+manager.IP.String()+":2376",
-		"${{ vars.CLIENT_URL }}", serveClientBinary(t, bed.Client(), manager.ShoalBinary()),
+		"${{ secrets.SHOAL_TOKEN }}", regexp.MustCompile(`shoal_\w+`).FindString(printed),
+		"${{ vars.SHOAL_KEY }}", regexp.MustCompile(`sha256//\S+`).FindString(printed),
+		"ops.example.com", bed.Host(1).Name, // The runner has no DNS.
 	)
 	commit := testbed.Must(t, folder.Shell(`sed -i s/Welcome/Howdy/ app/web && git init -q && git add app compose.yaml &&
 		git -c user.name=Ann -c user.email=ann@example.com commit -qm Greet && git rev-parse HEAD`))
@@ -63,22 +62,9 @@ func deployFromCI(t *testing.T, bed *testbed.Bed, folder *testbed.Project) {
 		} else if step.Uses != "" {
 			t.Fatalf("the test cannot run the action %s", step.Uses)
 		}
-		result := bed.Client().Run(t.Context(), append(runner, "bash", "-ec", step.Run)...)
+		result := bed.Client().Run(t.Context(), append(runner, "bash", "-ec", settings.Replace(step.Run))...)
 		t.Logf("$ %s\n%s%s", step.Run, testbed.Must(t, result), result.Stderr)
 	}
 	shown(t, func() testbed.Result { return folder.Shell("curl --cacert ca.pem --connect-to ::h1 https://shop.test") }, "Howdy! Orders shipped: 1")
 	contains(t, testbed.Must(t, folder.Shoal("stack", "deployments", "shop")), "token ci", commit[:7]+" (clean)")
-}
-
-// serveClientBinary returns a URL from which a host can download a file.
-func serveClientBinary(t *testing.T, h *testbed.Host, file string) string {
-	t.Helper()
-	l, err := h.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, file) })}
-	go func() { _ = server.Serve(l) }() // Serve fails when the server is closed.
-	t.Cleanup(func() { _ = server.Close() })
-	return fmt.Sprintf("http://%s/shoal", l.Addr())
 }

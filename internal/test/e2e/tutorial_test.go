@@ -29,9 +29,9 @@ func TestTutorial(t *testing.T) {
 	contains(t, folder.Shoal("token", "create", "--role", "view", "early").Stderr, "The API port is closed")
 	refused(t, folder.Shoal("swarm", "update", "--api-port", "2377"), "between nodes")
 	contains(t, testbed.Must(t, folder.Shoal("swarm", "update", "--api-port", "2376")), bed.Host(0).IP.String()+":2376")
-	deployFromCI(t, bed, folder)
 	testbed.Must(t, folder.Shoal("swarm", "update", "--api-port", "0"))
 	contains(t, testbed.Must(t, folder.Shoal("token", "create", "--role", "view", "--format", "json", "late")), `"Secret":"`, `"Host":""`)
+	deployFromCI(t, bed, folder)
 }
 
 // TestPackageTutorial runs the whole tutorial over SSH, on machines that have neither Docker nor shoal.

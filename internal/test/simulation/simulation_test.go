@@ -22,6 +22,7 @@ var notReached = map[string]string{
 	"endpoint: TaskProcesses":             "Simulated engines have no process table. The end-to-end test of shoal compose uses real ones.",
 	"endpoint: SignalTask":                "It changes nothing in the store. The end-to-end test of shoal compose signals a real process.",
 	"endpoint: ContentStatus":             "Only managers of the last release call it.",
+	"endpoint: DownloadBinary":            "Only curl calls it, and it reads nothing from the store. TestConsoleDomain downloads the real binary.",
 	"endpoint: ManagerAddresses":          "Only logins call it, and simulated commands use the sockets of their hosts.",
 	"endpoint: DeploymentAttempts":        "Only commands that take their stack from the folder call it, and simulated commands name their stacks.",
 	"service label: shoal.dropped-mounts": "It only prevents a refusal. The cells refuse-dropped-mount of the matrix play it.",

@@ -92,3 +92,14 @@ func previewVariable(_ *play.Run, _ *token, step story.Args) request {
 	stack := step.Get("stack")
 	return request{rights: []right{{"update", "secret", stack}}, command: words("env set --previews --stack " + stack + " UNUSED=MARK")}
 }
+
+// drawPublicPreview adds a step in which the owner deploys the preview whose login a token then wants to remove.
+func drawPublicPreview(d *play.Draft, args story.Args) story.Args {
+	d.Add("owner-deploy", story.NewArgs("stack", previewStack))
+	return args.With("stack", previewStack).With("do", "public")
+}
+
+// publicPreview needs a right to the original stack. A right to its previews is not enough.
+func publicPreview(*play.Run, *token, story.Args) request {
+	return request{rights: []right{{"update", "service", redStack}}, command: words("stack allow " + previewStack + " public")}
+}

@@ -27,6 +27,7 @@ func (a *area) requestActions() []play.Action {
 		{Name: "branch-preview", Weight: 1, Draw: a.withToken(drawCommit), Do: a.previewBranch},
 		{Name: "token-promote", Weight: 1, Draw: a.withToken(drawPromotion), Do: a.sending(a.promotion)},
 		{Name: "token-preview-variable", Weight: 1, Draw: a.withToken(drawPreviewVariable), Do: a.sending(previewVariable)},
+		{Name: "token-preview-public", Weight: 1, Draw: a.withToken(drawPublicPreview), Do: a.sending(publicPreview)},
 		{Name: "token-service", Weight: 8, Draw: onStack(drawServiceChange), Do: a.sending(a.serviceChange)},
 		{Name: "token-canary-wait", Weight: 2, Draw: a.withToken(drawLatePromotion), Do: waitForPromotion},
 		{Name: "token-rollback", Weight: 4, Draw: onStack(drawRollback), Do: a.sending(rollback)},

@@ -9,6 +9,9 @@ token-create token=bob
 token-preview-variable token=ci stack=red
 token-preview-variable token=ci stack=vault
 token-preview-variable token=bob stack=red
+owner-deploy stack=red--pr
+token-preview-public token=bob stack=red--pr do=public
+token-preview-public token=ci stack=red--pr do=public
 branch-preview token=ci stack=red
 +1m branch-preview token=ci stack=red with=secret
 
