@@ -40,20 +40,20 @@ func New(state func() *control.Control, nodeID func() string) *Authority {
 
 // IssueCode returns the code with which the browser of a console user gets a session at the attempt's host. It fails unless
 // that host has a route with a login which admits the user, so the caller may redirect the browser there.
-func (a *Authority) IssueCode(ctx context.Context, token string, attempt appsession.Attempt) (string, error) {
+func (a *Authority) IssueCode(ctx context.Context, token string, attempt appsession.Attempt) (code string, isPreview bool, _ error) {
 	c := a.state()
 	if c == nil {
-		return "", errNotManager
+		return "", false, errNotManager
 	}
 	login := loginAt(c.View(), attempt)
 	if login == nil || len(attempt.Challenge) != len(appsession.ChallengeOf("")) {
-		return "", errdefs.ErrNotFound.WithMessage("this link does not come from a route that has the cluster's login and names its domain")
+		return "", false, errdefs.ErrNotFound.WithMessage("this link does not come from a route that has the cluster's login and names its domain")
 	}
 	session, err := a.admit(ctx, token, attempt.Host, appsession.Audience{Stack: login.Stack, IsPreview: login.IsPreview})
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
-	return a.codes.add(a.nodeID(), attempt, session, c.Now()), nil
+	return a.codes.add(a.nodeID(), attempt, session, c.Now()), login.IsPreview, nil
 }
 
 func loginAt(v *store.View, attempt appsession.Attempt) *route.Login {

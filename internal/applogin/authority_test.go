@@ -71,7 +71,7 @@ func (c cluster) redeem(code, host, verifier string) appsession.Answer {
 
 func (c cluster) logIn(token string) *appsession.Session {
 	c.T.Helper()
-	code, err := c.IssueCode(c.T.Context(), token, attemptAt("admin", "admin.test"))
+	code, _, err := c.IssueCode(c.T.Context(), token, attemptAt("admin", "admin.test"))
 	c.must(err)
 	session := appsession.Verify(c.logins(), c.redeem(code, "admin.test", "mine").Session.Reveal())
 	if session == nil || !session.IsCurrent(c.logins(), c.Now()) {
@@ -95,7 +95,7 @@ func TestWhoIsAdmitted(t *testing.T) {
 		for attempt, want := range map[appsession.Attempt]bool{
 			attemptAt("admin", "admin.test"): one.toApp, attemptAt("preview", "pr.admin.test"): one.toPreview,
 		} {
-			if _, err := c.IssueCode(t.Context(), token, attempt); want && err != nil || !want && !errdefs.IsPermissionDenied(err) {
+			if _, _, err := c.IssueCode(t.Context(), token, attempt); want && err != nil || !want && !errdefs.IsPermissionDenied(err) {
 				t.Errorf("%s at %s: %v", one.name, attempt.Host, err)
 			}
 		}
@@ -119,7 +119,7 @@ func TestCodesGoOnlyToRoutesWithALogin(t *testing.T) {
 		attemptAt("admin", "evil.test"), attemptAt("admin", "pr.admin.test"), attemptAt("preview", "admin.test"),
 		attemptAt("public", "www.test"), attemptAt("gone", "admin.test"), unbound,
 	} {
-		if _, err := c.IssueCode(t.Context(), token, attempt); !errdefs.IsNotFound(err) {
+		if _, _, err := c.IssueCode(t.Context(), token, attempt); !errdefs.IsNotFound(err) {
 			t.Errorf("%+v: %v", attempt, err)
 		}
 	}
@@ -220,7 +220,7 @@ func TestSingleSignOn(t *testing.T) {
 		t.Errorf("the session is %+v", session)
 	}
 	mapGroup("group=devs:view@shop")
-	if _, err := c.IssueCode(t.Context(), token, attemptAt("admin", "admin.test")); !errdefs.IsPermissionDenied(err) || session.IsCurrent(c.logins(), c.Now()) {
+	if _, _, err := c.IssueCode(t.Context(), token, attemptAt("admin", "admin.test")); !errdefs.IsPermissionDenied(err) || session.IsCurrent(c.logins(), c.Now()) {
 		t.Errorf("after the mapping has changed, the session is current, or a login returns %v", err)
 	}
 }

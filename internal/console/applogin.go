@@ -30,7 +30,7 @@ func (s *site) logInToApp(w http.ResponseWriter, r *http.Request) {
 	}
 	attempt := appsession.ParseAttempt(r.URL.Query())
 	attempt.Back = ownPath(attempt.Back)
-	code, err := s.AppCode(r.Context(), token, attempt)
+	code, isPreview, err := s.AppCode(r.Context(), token, attempt)
 	switch {
 	case errdefs.IsNotFound(err):
 		http.Error(w, sentence(err.Error()), http.StatusNotFound)
@@ -44,8 +44,11 @@ func (s *site) logInToApp(w http.ResponseWriter, r *http.Request) {
 	}
 	page := appLoginScreen{Version: s.version(), Host: attempt.Host}
 	page.Link = appsession.Origin(attempt.Host, r.Host) + appsession.ReturnPath + "?" + url.Values{"code": {code}}.Encode()
-	// Browsers would refuse a redirect, because it follows the login form, which may only lead to the console.
-	w.Header().Set("Refresh", "0; url="+page.Link)
+	// Whoever can push a branch chooses the domain of its preview, so the user must see that domain, and click.
+	if !isPreview {
+		// Browsers would refuse a redirect, because it follows the login form, which may only lead to the console.
+		w.Header().Set("Refresh", "0; url="+page.Link)
+	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	if err := s.executeTemplate(w, "app login", page); err != nil {
 		s.log.Debug("failed to send the page that leads to an app", zap.Error(err))

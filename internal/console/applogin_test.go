@@ -13,14 +13,14 @@ import (
 )
 
 // appCode admits every user to admin.test and nobody to vault.test. The code is the path to which the browser returns.
-func appCode(_ context.Context, _ string, attempt appsession.Attempt) (string, error) {
+func appCode(_ context.Context, _ string, attempt appsession.Attempt) (code string, isPreview bool, _ error) {
 	switch attempt.Host {
 	case "admin.test":
-		return attempt.Back, nil
+		return attempt.Back, false, nil
 	case "vault.test":
-		return "", errdefs.ErrPermissionDenied.WithMessage("not your stack")
+		return "", false, errdefs.ErrPermissionDenied.WithMessage("not your stack")
 	}
-	return "", errdefs.ErrNotFound.WithMessage("no such route")
+	return "", false, errdefs.ErrNotFound.WithMessage("no such route")
 }
 
 func TestSingleSignOnLeadsOnlyToKnownApps(t *testing.T) {

@@ -31,7 +31,7 @@ type SiteConfig struct {
 	Issuers func() []grants.Issuer
 	// AppCode returns the code with which the owner of a token gets a session at a route with a login. It fails unless the
 	// attempt's host has such a route.
-	AppCode func(ctx context.Context, token string, attempt appsession.Attempt) (string, error)
+	AppCode func(ctx context.Context, token string, attempt appsession.Attempt) (code string, isPreview bool, _ error)
 	Build   build.Info
 	Log     *zap.Logger
 }

@@ -55,6 +55,9 @@ func readLogin(s *Service) (login *Login, problems []Problem) {
 		fail(api.LoginLabel, "the service has no route in the built-in reverse proxy: add a label such as shoal.http=app.example.com")
 	case isOn && strings.TrimSpace(s.Labels["shoal.http.tls"]) == "off":
 		fail(api.LoginLabel, "the login needs HTTPS: remove this label, or shoal.http.tls=off")
+	case isOn && strings.Contains(s.Labels[api.HTTPLabel], "*"):
+		fail(api.LoginLabel, "%s=%q has a wildcard, but a login may return only to domains that the route names: list them",
+			api.HTTPLabel, s.Labels[api.HTTPLabel])
 	}
 	list, hasExceptions := s.Labels[api.LoginExceptLabel]
 	except, err := readExemptPaths(list)
@@ -140,16 +143,18 @@ func (r *Route) BeforeLogin() int {
 	return len(r.Middleware)
 }
 
-// LoginAt returns the login of a service's routes at a host, or nil. Only a route that names the host or a wildcard above it
-// counts. A rule that matches any host would let an attacker send the code of a login to a domain of their own.
+// LoginAt returns the login of a service's routes at a host, or nil. Only a route that names the host counts. Someone else may
+// serve a host below a wildcard, and would get the code of a login. That is tolerable only for a preview, whose users confirm
+// the host.
 func LoginAt(s Service, host string) *Login {
-	covers := func(name string) bool {
+	isBelow := func(name string) bool {
 		domain, isWildcard := strings.CutPrefix(name, "*")
-		return name == host && !isWildcard || isWildcard && strings.HasSuffix(host, domain) && api.CheckConsole(host) == nil
+		return isWildcard && strings.HasSuffix(host, domain) && api.CheckConsole(host) == nil
 	}
 	table, _ := Compile([]Service{s}) // Routes that need the labels of other services are among the waiting routes.
 	for _, r := range slices.Concat(table.Routes(), table.Waiting()) {
-		if r.Login != nil && slices.ContainsFunc(r.names, covers) {
+		isNamed := slices.Contains(r.names, host) && !strings.HasPrefix(host, "*")
+		if r.Login != nil && (isNamed || r.Login.IsPreview && slices.ContainsFunc(r.names, isBelow)) {
 			return r.Login
 		}
 	}

@@ -29,6 +29,7 @@ func TestLoginLabelsAreValidated(t *testing.T) {
 		`"maybe" is neither true nor false`: {adminHost, api.LoginLabel + "=maybe"},
 		"the service has no route":          {loginOn},
 		"the login needs HTTPS":             {adminHost, loginOn, "shoal.http.tls=off"},
+		"has a wildcard":                    {adminHost + ",*.apps.test", loginOn},
 		"the service has no login":          {adminHost, api.LoginExceptLabel + "=/hook"},
 		"would exempt every path":           {adminHost, loginOn, api.LoginExceptLabel + "=/hook,/"},
 		`"hook" is not a path`:              {adminHost, loginOn, api.LoginExceptLabel + "=hook"},
@@ -69,7 +70,7 @@ func TestPrivatePreviewHasNoExemptPaths(t *testing.T) {
 }
 
 func TestLoginReturnsOnlyToNamedHosts(t *testing.T) {
-	own := serviceWithLabels("shoal.http=admin.test,*.apps.test", "shoal.http.redirect-from=www.test", loginOn)
+	own := serviceWithLabels("shoal.http=admin.test,*.apps.test", "shoal.http.redirect-from=www.test", api.PrivatePreviewLabel+"=hash")
 	anyHost := serviceWithLabels("traefik.http.routers.all.rule=PathPrefix(`/`)", loginOn)
 	for host, want := range map[string]bool{
 		"admin.test": true, "a.apps.test": true,

@@ -44,7 +44,8 @@ func takeOwnCookies(h http.Header, lines []string) (own []string) {
 	var others []string
 	for _, line := range lines {
 		for cookie := range strings.SplitSeq(line, ";") {
-			switch cookie = strings.TrimSpace(cookie); {
+			// Browsers do not see the prefix after other kinds of space, so a sibling subdomain could set such a cookie.
+			switch cookie = strings.Trim(cookie, " \t"); {
 			case strings.HasPrefix(cookie, ownCookies):
 				own = append(own, cookie)
 			case cookie != "":

@@ -26,6 +26,8 @@ type exchange struct {
 
 	credentials credentials
 	admission   *admission // It is set if the route's login has found a session.
+	// isHeldByLogin is set while the response would be the login's own, whose headers no label may change.
+	isHeldByLogin bool
 
 	xff     []string // X-Forwarded-For as the client sent it
 	upgrade string   // the protocol that the client wants to switch to

@@ -6,7 +6,9 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,6 +58,7 @@ func (l *loginStep) check(x *exchange) (answered bool) {
 		}
 		return false
 	}
+	x.isHeldByLogin = true
 	console := x.of.consoleDomain()
 	switch {
 	case console != "" && x.client.secure && x.credentials.token != "":
@@ -146,7 +149,8 @@ func (x *exchange) admit(session *appsession.Session) {
 func (x *exchange) admitUser(name string) {
 	x.user = name
 	x.r.Header[userHeader] = []string{strings.Map(withoutControls, name)}
-	x.hooks = append(x.hooks, keepFromSharedCaches)
+	x.isHeldByLogin = false
+	x.hooks = slices.Insert(x.hooks, 0, keepFromSharedCaches) // The first hook runs last, so no label can undo it.
 }
 
 // keepFromSharedCaches prevents a CDN in front of the cluster from serving a response to clients without a login.
@@ -160,6 +164,10 @@ func keepFromSharedCaches(_ int, h http.Header) {
 		}
 	}
 	h["Cache-Control"] = []string{strings.Join(append(kept, "private"), ", ")}
+	// CDNs prefer their own headers, such as CDN-Cache-Control.
+	maps.DeleteFunc(h, func(name string, _ []string) bool {
+		return name == "Surrogate-Control" || strings.HasSuffix(name, "-Cache-Control")
+	})
 }
 
 const otherOriginRefusal = "Pages of other sites cannot use your login for this site."
@@ -219,6 +227,8 @@ func (s *handler) servesLoginPath(w http.ResponseWriter, r *http.Request, c *cli
 	switch {
 	case !c.secure:
 		notice{status: http.StatusForbidden, message: "The login needs HTTPS."}.write(w, r)
+	case r.URL.Path == appsession.LogoutPath && isFromOtherOrigin(r):
+		notice{status: http.StatusForbidden, message: otherOriginRefusal}.write(w, r)
 	case r.URL.Path == appsession.LogoutPath:
 		for _, cookie := range sent.cookies {
 			name, _, _ := strings.Cut(cookie, "=")

@@ -33,7 +33,11 @@ type loginEdge struct {
 }
 
 func newLoginEdge(t *testing.T, login *route.Login, app http.HandlerFunc) *loginEdge {
-	e := &loginEdge{edge: newEdge(t, route.Route{Secure: true, Plain: true, Login: login}, task(t, app))}
+	return newLoginEdgeFor(t, route.Route{Secure: true, Plain: true, Login: login}, app)
+}
+
+func newLoginEdgeFor(t *testing.T, r route.Route, app http.HandlerFunc) *loginEdge {
+	e := &loginEdge{edge: newEdge(t, r, task(t, app))}
 	e.key = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	e.console.Store(new("ops.test"))
 	e.proxies.set([]netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")})
@@ -302,4 +306,26 @@ func TestLoginWithoutConsoleServesNobody(t *testing.T) {
 	e := newLoginEdge(t, &route.Login{Stack: "shop"}, says("app"))
 	e.console.Store(new(""))
 	e.wantProblem(t, http.StatusServiceUnavailable, "no console domain", "GET", "/", "", overHTTPS, e.validCookie(t))
+}
+
+func TestLabelsCannotUndoTheLoginsHeaders(t *testing.T) {
+	labels := &route.Headers{Response: map[string]string{"Cache-Control": "public, max-age=60", "Location": "https://evil.test/"}}
+	guarded := route.Route{Secure: true, Login: &route.Login{Stack: "shop"}, Middleware: []route.Middleware{{Headers: labels}}}
+	e := newLoginEdgeFor(t, guarded, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("CDN-Cache-Control", "max-age=60") })
+	own := e.want(t, http.StatusFound, "", "GET", "/", "", overHTTPS, "Accept: text/html").Header
+	if !strings.HasPrefix(own.Get("Location"), "https://ops.test/") || own.Get("Cache-Control") != "no-store" {
+		t.Errorf("the redirect to the console has %v", own)
+	}
+	page := e.want(t, http.StatusOK, "", "GET", "/", "", overHTTPS, e.validCookie(t)).Header
+	if page.Get("Cache-Control") != "max-age=60, private" || page.Get("CDN-Cache-Control") != "" {
+		t.Errorf("the app's page has %v", page)
+	}
+}
+
+func TestSiblingsCannotPlantOrRemoveTheCookie(t *testing.T) {
+	e := newLoginEdge(t, &route.Login{Stack: "shop"}, echoHeaders)
+	planted := strings.Replace(e.validCookie(t), "Cookie: ", "Cookie: \u2000", 1)
+	e.want(t, http.StatusUnauthorized, "", "GET", "/", "", overHTTPS, planted)
+	image := []string{overHTTPS, e.validCookie(t), "Sec-Fetch-Site: same-site", "Sec-Fetch-Mode: no-cors"}
+	e.want(t, http.StatusForbidden, "other sites", "GET", appsession.LogoutPath, "", image...)
 }

@@ -144,6 +144,9 @@ func headers(h route.Headers) step {
 		}
 		if len(h.Response) > 0 {
 			x.hooks = append(x.hooks, func(_ int, to http.Header) {
+				if x.isHeldByLogin {
+					return
+				}
 				set(to, h.Response)
 				if !x.client.secure && !h.ForceSTS && h.Response[sts] != "" {
 					delete(to, sts) // RFC 6797, section 7.2, forbids the HSTS header over plain HTTP.

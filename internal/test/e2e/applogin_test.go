@@ -96,6 +96,8 @@ func appLogin(t *testing.T, bed *testbed.Bed) {
 	visit(preview + "/cart?item=1")
 	v.sees("Log in", "ops.test")
 	logIn(reader)
+	v.sees("Continue to pr.admin.team.test")
+	v.do(nil, chromium.Click("main a"))
 	v.sees("version:")
 	contains(t, evaluate("location.href"), preview+"/cart?item=1")
 	if seen := evaluate(headersOfApp); !strings.Contains(seen, `"Shoal-User":"rita"`) || strings.Contains(seen, "__Host") {

@@ -61,6 +61,11 @@ func (p *pipeline) must(script string) string {
 // follow runs the commands of a section of the guide, and returns their output.
 func (p *pipeline) follow(heading string) string {
 	p.Helper()
+	return p.must(p.commandsOf(heading))
+}
+
+func (p *pipeline) commandsOf(heading string) string {
+	p.Helper()
 	guide, err := os.ReadFile(filepath.Join(examplesDir, "../docs/guides/branch-to-production.md"))
 	p.check(err)
 	block := regexp.MustCompile("(?s)## " + heading + ".*?```sh\n(.*?)```").FindSubmatch(guide)
@@ -68,7 +73,26 @@ func (p *pipeline) follow(heading string) string {
 		p.Fatalf("the guide has no section %q", heading)
 	}
 	local := p.address + " --yes" // The test's git server has no HTTPS, so its token needs a confirmation.
-	return p.must(strings.NewReplacer("https://github.com/acme/shop", local, ".example.com", ".test").Replace(string(block[1])))
+	return strings.NewReplacer("https://github.com/acme/shop", local, ".example.com", ".test").Replace(string(block[1]))
+}
+
+// addTeam returns the developer's token, and a function that runs a CI job. The job runs on another host, which has only curl,
+// git and its token.
+func (p *pipeline) addTeam() (developerToken string, job func(script string) testbed.Result) {
+	p.Helper()
+	printed := p.follow("Let your team and CI in")
+	tokens := regexp.MustCompile(`(?m)^shoal_\S+`).FindAllString(printed, -1)
+	download := regexp.MustCompile(`(?s)curl -fsS.*chmod \+x shoal`).FindString(printed)
+	if len(tokens) != 2 || download == "" {
+		p.Fatalf("the commands have not printed two tokens and a download:\n%s", printed)
+	}
+	node, home := p.bed.Host(0).Name, p.TempDir() // The host has no DNS, so the node's name stands for the console's domain.
+	job = func(script string) testbed.Result {
+		return p.bed.Client().Run(p.Context(), "env", "--ignore-environment", "--chdir", p.folder.Dir, "PATH="+home+":/usr/bin:/bin", "HOME="+home,
+			"DOCKER_HOST=unix:///no-engine.sock", "SHOAL_HOST=tcp://"+node+":443", "SHOAL_TOKEN="+tokens[1], "bash", "-ec", script)
+	}
+	testbed.Eventually(p, time.Minute, func() error { return job("cd; " + strings.ReplaceAll(download, "ops.test:", node+":")).Err() })
+	return tokens[0], job
 }
 
 func (p *pipeline) deployStaging() {
@@ -156,7 +180,7 @@ func (p *pipeline) runningImage(service string) string {
 	return strings.TrimSpace(testbed.Must(p, host.Docker("inspect", "--format", "{{.Image}}", containers[0])))
 }
 
-// TestBranchToProduction follows docs/guides/branch-to-production.md.
+// TestBranchToProduction follows docs/guides/branch-to-production.md with an administrator, a developer and a CI job.
 func TestBranchToProduction(t *testing.T) {
 	t.Parallel()
 	p := newPipeline(t)
@@ -175,6 +199,9 @@ func TestBranchToProduction(t *testing.T) {
 	if status := p.follow("Push a branch"); !strings.Contains(status, "feature/cart: stack staging--feature-cart-") {
 		t.Errorf("the status does not list the preview:\n%s", status)
 	}
+	developerToken, job := p.addTeam()
+	p.serves("--header 'Shoal-Token: "+developerToken+"' "+preview, "Cart!")
+	p.awaitOutput("curl -sk --user preview:"+password+" --connect-to ::"+p.bed.Host(0).IP.String()+": "+preview, "requires a login")
 
 	p.repo.Git("branch", "--move", "--force", "main")
 	p.repo.SetCheck(commit, "failure")
@@ -188,7 +215,7 @@ func TestBranchToProduction(t *testing.T) {
 
 	p.refuses("shoal up -p shop --images-from staging", "they are from commit "+commit[:7])
 	scanned, tested := p.scanBuilds(), p.runningImage("staging_web")
-	p.follow("Promote staging")
+	testbed.Must(t, job(p.commandsOf("Promote staging")))
 	p.serves("https://shop.test", "Cart!")
 	p.awaitOutput("shoal stack history shop", "staging release ")
 	if _, wasScanned := scanned.Load(tested); !wasScanned || p.runningImage("shop_web") != tested {
@@ -198,7 +225,10 @@ func TestBranchToProduction(t *testing.T) {
 		shoal up -p shop -f compose.yaml -f ~/args.yaml --images-from staging`, "web has other build arguments")
 
 	p.follow("Protect production")
-	developer := "export SHOAL_TOKEN=" + p.must("shoal token create --role developer --stack shop ann") + "; "
+	testbed.Must(t, job(p.commandsOf("Promote staging")))
+	refused(t, job("shoal down -p shop"), "requires the admin role")
+	p.awaitOutput("shoal stack history shop", "token ci")
+	developer := "export SHOAL_TOKEN=" + developerToken + "; "
 	p.refuses(developer+"shoal up", "must name the stack")
 	p.refuses(developer+"shoal down", "requires the admin role")
 	p.must(developer + "shoal exec shop_web.1 sleep 0; shoal backup ls")
