@@ -29,22 +29,23 @@ type timedFeature struct {
 
 func timedFeatures() []timedFeature {
 	return []timedFeature{
-		{name: "list services", script: "shoal compose ps", api: "/services?status=true", console: "/"},
+		{name: "list services", script: "shoal compose -p app ps", api: "/services?status=true", console: "/"},
 		{name: "status of the stack", script: "shoal stack status app", api: "/shoal/stacks/app", console: "/stacks/app"},
 		{name: "history", script: "shoal stack history app", api: "/shoal/stacks/app/releases"},
-		{name: "variables", script: "shoal env ls", api: "/shoal/stacks/app/variables"},
+		{name: "variables", script: "shoal env ls -p app", api: "/shoal/stacks/app/variables"},
 		{name: "volumes", script: "shoal volume ls", api: "/shoal/volumes", console: "/volumes"},
-		{name: "logs", script: "shoal compose logs --tail 10", console: "/logs?stack=app"},
+		{name: "logs", script: "shoal compose -p app logs --tail 10", console: "/logs?stack=app"},
+		{name: "requests", script: "shoal logs --access --tail 10 app", console: "/routes"},
 		{name: "backups", script: "shoal backup ls", api: "/shoal/backups", console: "/backups"},
-		{name: "dry run", script: "shoal up --dry-run", console: "/deploy/app"},
-		{name: "unchanged up", script: "shoal up"},
-		{name: "one-off command", script: "shoal compose run --rm -T s0 sleep 0"},
-		{name: "change one service", script: "shoal env set MODE=$(date +%N)"},
+		{name: "dry run", script: "shoal up -p app --dry-run", console: "/deploy/app"},
+		{name: "unchanged up", script: "shoal up -p app"},
+		{name: "one-off command", script: "shoal compose -p app run --rm -T s0 sleep 0"},
+		{name: "change one service", script: "shoal env set -p app MODE=$(date +%N)"},
 		{name: "save a backup", script: "SHOAL_BACKUP_PASSPHRASE=only-for-this-benchmark shoal backup save --all /var/lib/interfaces"},
 	}
 }
 
-// interfaces times everyday features through the CLI, SSH, the API and the console. Each service has a task and a volume.
+// interfaces times everyday features through the CLI, SSH, the API and the console. Each service has a task, a route and a volume.
 // The first run of each feature is not counted.
 func interfaces(ctx context.Context, l *lab) error {
 	dir, err := os.MkdirTemp("", "shoal-bench-")
@@ -81,12 +82,19 @@ func interfaces(ctx context.Context, l *lab) error {
 	for i, f := range features {
 		_, _ = fmt.Fprintf(table, "%s\t%s\t\n", f.name, strings.Join(rows[i], "\t"))
 	}
-	return errors.Join(table.Flush(), l.shoal.Run(ctx, localScript(dir, "shoal down")...).Err())
+	return errors.Join(table.Flush(), l.shoal.Run(ctx, localScript(dir, "shoal down -p app")...).Err())
 }
 
 func localScript(dir, script string) []string {
 	return []string{"env", "--chdir", dir, "sh", "-ec", script}
 }
+
+const sizedService = `  s%[1]d:
+    image: %[2]q
+    environment: {MODE: %[3]q}
+    volumes: ["v%[1]d:/data"]
+    deploy: {labels: {shoal.http: s%[1]d.test, shoal.http.port: "80", shoal.http.tls: "off"}}
+`
 
 func (l *lab) deploySized(ctx context.Context, dir string, size int) error {
 	var services, volumes strings.Builder
@@ -95,14 +103,14 @@ func (l *lab) deploySized(ctx context.Context, dir string, size int) error {
 		if i == 0 {
 			mode = "${MODE:-first}"
 		}
-		fmt.Fprintf(&services, "  s%d: {image: %q, environment: {MODE: %q}, volumes: ['v%[1]d:/data']}\n", i, testbed.WebV1, mode)
+		fmt.Fprintf(&services, sizedService, i, testbed.WebV1, mode)
 		fmt.Fprintf(&volumes, "  v%d:\n", i)
 	}
 	text := "services:\n" + services.String() + "volumes:\n" + volumes.String()
 	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(text), 0o644)); err != nil {
 		return err
 	}
-	return l.shoal.Run(ctx, localScript(dir, "shoal up")...).Err()
+	return l.shoal.Run(ctx, localScript(dir, "shoal up -p app")...).Err()
 }
 
 // timeFeature returns the median time of each interface.
