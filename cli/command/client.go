@@ -255,7 +255,11 @@ func (c *CLI) Explain(err error) string {
 		return fmt.Sprintf("the shoal daemon at %s refused the connection: %s", c.Host(), why)
 	}
 	if strings.Contains(err.Error(), "Is the docker daemon running?") {
-		err = errors.New("nothing answers at that address; a manager accepts remote connections only after " + OpenAPICommand)
+		err = errors.New("nothing answers at that address; a manager accepts remote connections only after " + OpenAPICommand +
+			`, or with "--ui-api" at tcp://DOMAIN:443`)
+	}
+	if token, _ := c.token(); token == "" && strings.Contains(err.Error(), "x509: ") {
+		err = fmt.Errorf("%w; if you use a token, SHOAL_TOKEN is empty", err)
 	}
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EACCES) || strings.Contains(err.Error(), "permission denied") {
 		return fmt.Sprintf("no permission to use the shoal daemon's socket at %s: run the command as root", c.Host())

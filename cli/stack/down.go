@@ -102,7 +102,7 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	}
 	volumes.limitTo(what)
 	if in.Bool("dry-run") {
-		return showRemoval(cli, in, what, volumes)
+		return cmp.Or(showRemoval(cli, in, what, volumes), predictProtection(ctx, cli, claim.stack))
 	}
 	if err := checkVolumeRights(ctx, cli, in, volumes.toRemove(in, what)); err != nil {
 		return err
@@ -122,6 +122,19 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 		volumes.printKept(cli, usable)
 	}
 	return nil
+}
+
+// predictProtection fails a dry run whose removal the leader would refuse, because the stack is protected.
+func predictProtection(ctx context.Context, cli *command.CLI, stack string) error {
+	protected, _ := cli.Cluster().ProtectedStacks(ctx) // An older leader protects no stack.
+	if !slices.Contains(protected, stack) {
+		return nil
+	}
+	rights, err := cli.Cluster().CallerRights(ctx)
+	if err != nil || rights.All {
+		return err
+	}
+	return fmt.Errorf("this removal would be refused, because stack %s is protected: that requires the admin role", stack)
 }
 
 // checkVolumeRights fails if the user's role would allow removing the services, but not their volumes.

@@ -15,7 +15,7 @@ func (r *DeploymentRequest) CheckForProtectedStack(stack string) error {
 	}
 	var unmet []string
 	if !r.NamesStack {
-		unmet = append(unmet, fmt.Sprintf(`the command must name the stack, as in "shoal up -p %s"`, stack))
+		unmet = append(unmet, fmt.Sprintf(`the command must name the stack, as in "shoal up -p %s" or "shoal compose -p %[1]s COMMAND"`, stack))
 	}
 	switch {
 	case r.Source != "" && r.Source != SourceOneOff: // A commit that the leader has fetched, or an artifact with a digest.

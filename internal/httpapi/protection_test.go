@@ -104,7 +104,7 @@ func TestOnlyAdministratorsRemoveFromAProtectedStack(t *testing.T) {
 	unlimited := u.token("--role deploy ci")
 	for _, who := range []string{developer, unlimited, u.token("--role admin --stack shop lead"), u.token("--role trial new")} {
 		for _, command := range []string{
-			"down -p shop", "compose -p shop down web", "compose -p shop rm -sf db", "stack rm shop", "service rm shop_web", "secret rm shop_git",
+			"down -p shop --dry-run", "down -p shop", "compose -p shop down web", "compose -p shop rm -sf db", "stack rm shop", "service rm shop_web", "secret rm shop_git",
 			"service update --detach --mount-rm /data shop_db",
 			"service update --detach --yes --mount-add type=volume,src=shop_other,dst=/data shop_db",
 			"service update --detach --mount-add type=volume,src=shop_data,dst=/data,readonly shop_db",
@@ -115,6 +115,7 @@ func TestOnlyAdministratorsRemoveFromAProtectedStack(t *testing.T) {
 		u.run("shop", who+"stack unprotect shop", 1, "requires the admin role")
 		u.run("shop", who+"volume rm shop_data", 1, "requires the admin role")
 	}
+	u.run("shop", developer+"can-i remove service --stack shop", 1, "is protected")
 	u.run("shop", unlimited+"service update --detach --label-add "+api.StackLabel+"=other shop_web", 1, "remove service shop_web from its stack")
 	u.run("shop", unlimited+"service update --detach --label-rm "+api.StackLabel+" shop_web", 1, "is protected")
 

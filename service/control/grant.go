@@ -183,6 +183,11 @@ func (c *Control) CanI(v access.Verb, k access.Kind, stack string) (api.Permissi
 		return api.Permission{}, Invalid("unknown kind %q: the valid kinds are %s", k, join(access.Kinds()))
 	}
 	allowed := c.rights.May(v, k, stack) || stack == "" && c.rights.Somewhere(v, k)
+	if allowed && v == access.Remove {
+		if err := c.MayOverrideProtection(stack, "remove a "+string(k)); err != nil {
+			return api.Permission{Why: err.Error()}, nil
+		}
+	}
 	if allowed {
 		return api.Permission{Allowed: true}, nil
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
+const interfaceBackups = "/var/lib/interface-backups"
+
 // interfaceSizes are the numbers of services of the two projects.
 var interfaceSizes = []int{4, 40}
 
@@ -41,7 +43,7 @@ func timedFeatures() []timedFeature {
 		{name: "unchanged up", script: "shoal up -p app"},
 		{name: "one-off command", script: "shoal compose -p app run --rm -T s0 sleep 0"},
 		{name: "change one service", script: "shoal env set -p app MODE=$(date +%N)"},
-		{name: "save a backup", script: "SHOAL_BACKUP_PASSPHRASE=only-for-this-benchmark shoal backup save --all /var/lib/interfaces"},
+		{name: "save a backup", script: "SHOAL_BACKUP_PASSPHRASE=only-for-this-benchmark shoal backup save --all " + interfaceBackups},
 	}
 }
 
@@ -54,6 +56,9 @@ func interfaces(ctx context.Context, l *lab) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	dir = filepath.Join(dir, "app")
+	if err := l.shoal.Run(ctx, "mkdir", "-p", interfaceBackups).Err(); err != nil {
+		return err
+	}
 	features := timedFeatures()
 	rows := make([][]string, len(features))
 	header := []string{"ms"}
