@@ -40,6 +40,7 @@ require (
 	github.com/mdlayher/netlink v1.11.2
 	github.com/mholt/acmez/v3 v3.2.0
 	github.com/miekg/dns v1.1.76
+	github.com/minio/minlz v1.3.3
 	github.com/moby/buildkit v0.35.1
 	github.com/moby/patternmatcher v0.6.1
 	github.com/moby/term v0.5.2

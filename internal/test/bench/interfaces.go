@@ -76,7 +76,7 @@ func interfaces(ctx context.Context, l *lab) error {
 				rows[i] = append(rows[i], cells...)
 			}
 		}
-		return nil
+		return l.timeBareLogin(ctx, login)
 	})
 	if err != nil {
 		return err
@@ -116,6 +116,20 @@ func (l *lab) deploySized(ctx context.Context, dir string, size int) error {
 		return err
 	}
 	return l.shoal.Run(ctx, localScript(dir, "shoal up -p app")...).Err()
+}
+
+// timeBareLogin prints how long OpenSSH takes to log in and out. Each command through SSH includes most of that.
+func (l *lab) timeBareLogin(ctx context.Context, login sshLogin) error {
+	bare := []*subject{{name: "ssh", measure: func(ctx context.Context) ([]float64, error) {
+		begin := time.Now()
+		err := login.client.Run(ctx, login.script("/", `ssh -T "$SHOAL_HOST" </dev/null`)...).Err()
+		return []float64{since(begin)}, err
+	}}}
+	if err := countTurns(ctx, l.rounds, bare); err != nil {
+		return err
+	}
+	printTable(os.Stdout, "A login without a request", []string{"ms"}, bare)
+	return nil
 }
 
 // timeFeature returns the median time of each interface.

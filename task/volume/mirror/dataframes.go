@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 
 	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
@@ -19,11 +19,12 @@ func (w *frameWriter) blocks(extents []tree.Extent, data []byte) error {
 // compressedBlocks is like blocks, but compresses the data. That takes less processor time than encrypting, sending and
 // journaling the bytes that it saves.
 func (w *frameWriter) compressedBlocks(extents []tree.Extent, data []byte) error {
-	body := tree.AppendExtents(w.body, extents)
-	body = slices.Grow(body, s2.MaxEncodedLen(len(data)))
-	compressed := s2.Encode(body[len(body):cap(body)], data)
-	w.frame(frameCompressed, body[:len(body)+len(compressed)])
-	_, err := w.Write(nil) // The writer repeats its first error.
+	var err error
+	if w.compressed, err = minlz.Encode(w.compressed, data, minlz.LevelFastest); err != nil {
+		return err
+	}
+	w.frame(frameCompressed, append(tree.AppendExtents(w.body, extents), w.compressed...))
+	_, err = w.Write(nil) // The writer repeats its first error.
 	return err
 }
 
@@ -55,11 +56,13 @@ func (r *frameReader) blocks(kind byte) ([]tree.Extent, []byte, error) {
 
 // decompress fills data from the rest of the frame. It checks the length first, because the decoder would allocate any size.
 func (r *frameReader) decompress(data []byte) error {
-	if length, err := s2.DecodedLen(r.Rest); err != nil || length != len(data) {
+	if length, err := minlz.DecodedLen(r.Rest); err != nil || length != len(data) {
 		return fmt.Errorf("the data is damaged: a compressed block does not have the %d bytes of its range", len(data))
 	}
-	if _, err := s2.Decode(data, r.Rest); err != nil {
+	decoded, err := minlz.Decode(data, r.Rest)
+	if err != nil {
 		return fmt.Errorf("the data is damaged: %w", err)
 	}
+	copy(data, decoded) // The decoder need not use the buffer.
 	return nil
 }

@@ -40,7 +40,7 @@ const (
 	frameError // the error that made the sender abort
 	// a path that no longer exists in the new directory tree, and the new name of that file; a frameFile may follow
 	frameRename
-	frameCompressed // a list of file extents, and their data as one block of S2
+	frameCompressed // a list of file extents, and their data as one block of MinLZ
 )
 
 const (
@@ -68,6 +68,8 @@ type frameWriter struct {
 	sum    uint64
 	body   []byte // empty, reusable buffer in which the next frame is built
 	header [headerSize]byte
+	// compressed is the reusable buffer of compressedBlocks.
+	compressed []byte
 }
 
 func newFrameWriter(w io.Writer, base uint64) *frameWriter {
