@@ -46,7 +46,11 @@ func TestAccessLog(t *testing.T) {
 	defer cancel()
 	seen := make(chan string, 100)
 	go func() {
-		for entry := range ReadAccess(ctx, dir, AccessQuery{RequestQuery: ofWeb, Tail: 1, Follow: true}) {
+		for entry, err := range ReadAccess(ctx, dir, AccessQuery{RequestQuery: ofWeb, Tail: 1, Follow: true}) {
+			if err != nil {
+				seen <- err.Error()
+				break
+			}
 			seen <- entry.Path
 		}
 		close(seen)
