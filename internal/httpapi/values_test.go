@@ -18,6 +18,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/console"
 	"github.com/shoal-cluster/shoal/internal/daemon/features"
@@ -114,7 +115,8 @@ func readPaths(v *store.View) (paths []string) {
 	}
 	patterns := []string{"/containers/c1/top", "/containers/a/b/json", "/images/json", "/images/a/json", "/images/a/history", "/volumes/a"}
 	for _, r := range (&server{}).table(features.Endpoints()) {
-		if r.Method == http.MethodGet {
+		isThisTest := r.Pattern == endpoint.DownloadBinary.Path // The test's own executable has the planted value.
+		if r.Method == http.MethodGet && !isThisTest {
 			patterns = append(patterns, r.Pattern)
 		}
 	}

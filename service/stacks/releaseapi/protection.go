@@ -22,7 +22,7 @@ import (
 func ProtectedStacks(c *control.Control) []string {
 	names := []string{}
 	for s := range c.View().StoredStacks.All() {
-		if s.IsProtected && c.Grant().May(access.Read, access.Services, s.Stack) {
+		if s.IsProtected && (c.Grant().May(access.Read, access.Services, s.Stack) || c.Grant().LogOnly) {
 			names = append(names, s.Stack)
 		}
 	}
