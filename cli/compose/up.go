@@ -39,7 +39,7 @@ func upCommand() command.Spec {
 	return command.Spec{
 		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy services; without -d, show their logs and stop them on Ctrl-C",
 		Arity: command.AnyNumber, Run: runUp,
-		Flags: withRefusedFlags("up", deployFlags(
+		Flags: withRefusedFlags("up", deployFlags(append(stack.GitFlags(),
 			flags.Bool("abort-on-container-exit", "", "Stop all services when a container exits"),
 			flags.Bool("abort-on-container-failure", "", "Stop all services when a container fails"),
 			flags.Bool("always-recreate-deps", "", "Replace the containers of the dependencies even if nothing has changed"),
@@ -56,7 +56,7 @@ func upCommand() command.Spec {
 			flags.Bool("timestamps", "", "Show timestamps in the logs"),
 			flags.Bool("wait", "", "Same as --detach"),
 			ignored("menu"),
-		)...),
+		)...)...),
 		Examples: []command.Example{
 			example("Deploy the project, and wait until it runs", "up -d"),
 			example("Run tests, stop everything, and return their exit code", "-f test.yaml up --exit-code-from tests"),
@@ -118,6 +118,8 @@ func checkUpFlags(in command.Input) error {
 
 func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	switch {
+	case stack.HasGitFlag(in):
+		return stack.UpFromGit(ctx, cli, in)
 	case in.Bool("dry-run"):
 		return upDetached(ctx, cli, in)
 	case in.Bool("detach") || in.Bool("wait") || in.Bool("no-start"):

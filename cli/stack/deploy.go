@@ -17,7 +17,7 @@ import (
 )
 
 func deployFlags() flags.Set {
-	return slices.Concat(gitFlags(), buildFlags(), previewFlags(), fileFlags(
+	return slices.Concat(GitFlags(), buildFlags(), previewFlags(), fileFlags(
 		secretCommandsFlag(),
 		flags.Bool("detach", "d", "Exit immediately instead of waiting for the stack services to converge"),
 		flags.Uint("if-index", "Deploy only if the stack and the nodes are unchanged since \"stack plan\" printed this index"),

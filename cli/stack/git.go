@@ -18,7 +18,8 @@ import (
 	"github.com/shoal-cluster/shoal/service/git"
 )
 
-func gitFlags() flags.Set {
+// GitFlags returns the flags with which a command deploys from a git repository.
+func GitFlags() flags.Set {
 	return flags.Set{
 		flags.Text("git", "", "URL of a git repository; the managers deploy its current commit and every later commit"),
 		flags.Text("ref", "", "Branch, tag or commit of the --git repository (default: the repository's default branch)"),
@@ -41,7 +42,7 @@ var flagsAllowedWithGit = []string{
 
 // checkGitFlags rejects git flags that are given without --git, and other flags that would have no effect with --git.
 func checkGitFlags(in command.Input, allowed []string) error {
-	own := gitFlags().Names()
+	own := GitFlags().Names()
 	for _, name := range in.Names() {
 		switch fromGit := in.Changed("git"); {
 		case !in.Changed(name):

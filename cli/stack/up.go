@@ -24,7 +24,7 @@ func UpCommand() command.Spec {
 	return command.Spec{
 		Name: "up", Args: "[SERVICE...]", Usage: "Build and deploy the Compose project in this folder, and wait until it runs",
 		Arity: command.AnyNumber, Run: hidingDecrypted(runUp, withFormat),
-		Flags: projectFlags(append(append(deploymentFlags().Without("format"), gitFlags()...),
+		Flags: projectFlags(append(append(deploymentFlags().Without("format"), GitFlags()...),
 			flags.Text("format", "", `Print the result, or the plan of --dry-run, as "json" or with a Go template`),
 			progressFlag(),
 			flags.Bool("build", "", "Build images even if their files have not changed, to use changed base images"),
@@ -138,11 +138,8 @@ type UpHooks struct {
 }
 
 func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
-	if err := checkGitFlags(in, upFlagsWithGit); err != nil {
-		return err
-	}
-	if in.Changed("git") {
-		return upFromGit(ctx, cli, in)
+	if HasGitFlag(in) {
+		return UpFromGit(ctx, cli, in)
 	}
 	return withOutcome(ctx, cli, in, func(o *outcome) error { return Up(ctx, cli, in, UpHooks{outcome: o}) })
 }

@@ -26,8 +26,14 @@ var upFlagsWithGit = []string{
 	"yes", "ttl", "build",
 }
 
-// upFromGit has the managers deploy the Compose project of a repository, by the rules of "shoal up". It reads no local file.
-func upFromGit(ctx context.Context, cli *command.CLI, in command.Input) (err error) {
+// HasGitFlag reports whether the user has given one of GitFlags.
+func HasGitFlag(in command.Input) bool { return slices.ContainsFunc(GitFlags().Names(), in.Changed) }
+
+// UpFromGit has the managers deploy the Compose project of a repository, by the rules of "shoal up". It reads no local file.
+func UpFromGit(ctx context.Context, cli *command.CLI, in command.Input) (err error) {
+	if err := checkGitFlags(in, upFlagsWithGit); err != nil {
+		return err
+	}
 	if len(in.Args) > 0 {
 		return fmt.Errorf("--git deploys all services, and takes no argument such as %q: to name the stack, use --project-name", in.Args[0])
 	}

@@ -68,6 +68,7 @@ func TestProtectedStackNeedsItsNameAndACleanCommit(t *testing.T) {
 		u.run("shop", who+"compose -p shop up -d", 0)
 	}
 	refused("shop", "up --git https://git.test/shop", "--project-name shop")
+	refused("shop", "compose up -d --git https://git.test/shop", "--project-name shop")
 
 	u.write("shop/compose.override.yaml", "services: {web: {environment: {DEBUG: '1'}}}")
 	refused("shop", upShop, "compose.override.yaml is not")

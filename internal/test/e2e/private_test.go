@@ -217,7 +217,8 @@ func fetchAt(address, page string) func(dialFunc) error {
 	}
 }
 
-// previewIsClosed checks that the preview has neither the port nor the external network of its files, and is not indexed.
+// previewIsClosed checks that the preview has neither the port nor the external network of its files, needs its password,
+// and is not indexed.
 func previewIsClosed(t *testing.T, bed *testbed.Bed) {
 	if ports := service(t, bed.Host(0), "blog--a_web").Endpoint.Ports; len(ports) > 0 {
 		t.Errorf("the preview publishes %v", ports)
@@ -225,8 +226,14 @@ func previewIsClosed(t *testing.T, bed *testbed.Bed) {
 	original := spotsOf(t, bed, "blog_web")[0]
 	allBlocked(t, spotsOf(t, bed, "blog--a_web"),
 		webapp.Question{"get", "http://" + original.addrs["shared"] + "/"}, webapp.Question{"get", "http://" + ingressAddr(t, original) + "/"})
+	head := func(domain, password string) testbed.Result {
+		return bed.Client().Run(t.Context(), "curl", "-sSkfI", "--user", "preview:"+password,
+			"--connect-to", "::"+bed.Host(1).IP.String()+":", "https://"+domain+"/")
+	}
+	refused(t, head("a.blog.test", "guess"), "401")
+	password := testbed.Must(t, bed.Host(0).Shoal("stack", "status", "--format", "{{.Preview.Password.Reveal}}", "blog--a"))
 	for domain, isIndexed := range map[string]bool{"a.blog.test": false, "blog.test": true} {
-		result := bed.Client().Run(t.Context(), "curl", "-skfI", "--connect-to", "::"+bed.Host(1).IP.String()+":", "https://"+domain+"/")
+		result := head(domain, strings.TrimSpace(password))
 		if headers := strings.ToLower(testbed.Must(t, result)); strings.Contains(headers, "x-robots-tag: noindex") == isIndexed {
 			t.Errorf("%s may be indexed: %t, but its headers are\n%s", domain, isIndexed, headers)
 		}

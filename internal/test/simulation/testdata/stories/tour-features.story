@@ -25,6 +25,7 @@ try-policy
 try-quota
 try-cluster-settings allow-privileged=true backup-every=24h http-trusted-proxies=10.9.0.0/16 image-gc=90% image-limit=50MB/s
 try-cluster-settings http-private-source=true traefik-labels=true volume-homes=true ui=console.test ui-api=true logs-keep=7d logs-size=50MB logs-disk=20% wireguard=false
+try-route login=true login.except=/app/hook
 try-node-label host=h1 label=relay=true
 try-node-label host=h2 label=metered=false
 try-node-label host=h2 label=stay=false
