@@ -119,7 +119,7 @@ func checkUpFlags(in command.Input) error {
 func runUp(ctx context.Context, cli *command.CLI, in command.Input) error {
 	switch {
 	case stack.HasGitFlag(in):
-		return stack.UpFromGit(ctx, cli, in)
+		return stack.UpFromGit(ctx, cli, forStack(in, in.Args))
 	case in.Bool("dry-run"):
 		return upDetached(ctx, cli, in)
 	case in.Bool("detach") || in.Bool("wait") || in.Bool("no-start"):

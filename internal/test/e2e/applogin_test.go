@@ -8,7 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/internal/test/chromium"
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
+	"github.com/shoal-cluster/shoal/internal/test/testenv"
 )
 
 const teamStack = `services: {admin: {image: %q, deploy: {update_config: {monitor: 1ms}, labels: {
@@ -66,9 +68,7 @@ func appLogin(t *testing.T, bed *testbed.Bed) {
 	}
 
 	way := &wayIn{from: bed.Client(), to: worker}
-	proxy := httptest.NewServer(way)
-	t.Cleanup(proxy.Close)
-	v := newViewer(t, chromedp.ProxyServer(proxy.URL), chromedp.IgnoreCertErrors)
+	v := newViewerOn(t, bed.Client(), way)
 	logIn := func(token string) { v.do(nil, chromium.Fill("#token", token), chromium.Click("button")) }
 	evaluate := func(expression string) string {
 		t.Helper()
@@ -151,6 +151,32 @@ func appLogin(t *testing.T, bed *testbed.Bed) {
 	testbed.Must(t, manager.Shoal("stack", "allow", "team--pr", "public"))
 	script(worker, preview+"/webhook", "", http.StatusOK)
 	script(worker, preview, "", http.StatusUnauthorized) // The service still has its own label.
+}
+
+// newViewerOn starts a browser with a proxy in the network namespace of a host. In the machine's own namespace, other tests
+// add and remove interfaces, and Chromium then aborts the connections that it is setting up.
+func newViewerOn(t *testing.T, h *testbed.Host, proxy http.Handler) *viewer {
+	t.Helper()
+	testenv.Need(t, testenv.Programs("nsenter"))
+	var namespace *os.File
+	err := h.OnNetwork(func() (err error) {
+		namespace, err = os.Open("/proc/thread-self/ns/net")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = namespace.Close() })
+	program := filepath.Join(t.TempDir(), "chromium")
+	script := fmt.Appendf(nil, "#!/bin/sh\nexec nsenter --net=/proc/%d/fd/%d chromium \"$@\"\n", os.Getpid(), namespace.Fd())
+	listener, err := h.Listen("tcp", "127.0.0.1:0")
+	if err = errors.Join(err, os.WriteFile(program, script, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	server := &http.Server{Handler: proxy}
+	go func() { _ = server.Serve(listener) }() // Serve fails when the server is closed.
+	t.Cleanup(func() { _ = server.Close() })
+	return newViewer(t, chromedp.ExecPath(program), chromedp.ProxyServer("http://"+listener.Addr().String()), chromedp.IgnoreCertErrors)
 }
 
 // wayIn is the HTTPS proxy of a browser. It resolves the domains below .test to one node, and refuses all others.
