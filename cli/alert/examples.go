@@ -7,7 +7,10 @@ var (
 	addExamples = []command.Example{
 		{Purpose: "Send alerts to an ntfy topic", Command: "shoal notify add ntfy https://ntfy.sh/TOPIC"},
 		{Purpose: "Send alerts by email", Command: "shoal notify add email smtp://localhost:25 --from shoal@example.com --to ops@example.com"},
-		{Purpose: "Tell a team about the problems and the deployments of its stack", Command: "shoal notify add ntfy https://ntfy.sh/TOPIC --name shop --stack shop --kind '*'"},
+		{
+			Purpose: "Tell a team about the problems and the deployments of its stack",
+			Command: "shoal notify add ntfy https://ntfy.sh/TOPIC --name shop --stack shop --kind '*'",
+		},
 		{Purpose: "Let a monitor notice when the whole cluster is down", Command: "shoal notify add heartbeat https://hc-ping.com/UUID --every 5m"},
 	}
 	listExamples = []command.Example{

@@ -105,7 +105,8 @@ func TestOnlyAdministratorsRemoveFromAProtectedStack(t *testing.T) {
 	unlimited := u.token("--role deploy ci")
 	for _, who := range []string{developer, unlimited, u.token("--role admin --stack shop lead"), u.token("--role trial new")} {
 		for _, command := range []string{
-			"down -p shop --dry-run", "down -p shop", "compose -p shop down web", "compose -p shop rm -sf db", "stack rm shop", "service rm shop_web", "secret rm shop_git",
+			"down -p shop --dry-run", "down -p shop", "compose -p shop down web", "compose -p shop rm -sf db",
+			"stack rm shop", "service rm shop_web", "secret rm shop_git",
 			"service update --detach --mount-rm /data shop_db",
 			"service update --detach --yes --mount-add type=volume,src=shop_other,dst=/data shop_db",
 			"service update --detach --mount-add type=volume,src=shop_data,dst=/data,readonly shop_db",
