@@ -27,6 +27,8 @@ func saveFlags() flags.Set {
 	return command.BackupTargetFlags(
 		flags.Bool("all", "a", "Also save the built images and all data, to a directory, an SSH host or S3"),
 		flags.Span("every", "Repeat the backup at this interval, such as 1d; 0 makes no backup, and removes the schedule"),
+		flags.Bool("continuous", "", "Also store the changes between the backups, every 10 s, to restore any moment; --continuous=false stops that"),
+		flags.Span("keep-continuous", "Keep the moments of a continuous backup for this long (default 1d)"),
 		flags.Uint("keep", "Keep this many of the last backups; without --all, TARGET is then a directory for timestamped files"),
 		flags.Uint("keep-hourly", "Keep the last backup of this many hours"),
 		flags.Uint("keep-daily", "Keep the last backup of this many days"),
@@ -122,6 +124,10 @@ func saveAll(ctx context.Context, cli *command.CLI, in command.Input, result *co
 		result.Status = command.BackupUnscheduled
 		return stopSchedule(ctx, cli, in)
 	}
+	if in.Changed("continuous") {
+		r.Continuous = new(in.Bool("continuous"))
+	}
+	r.KeepContinuous = flags.Get[time.Duration](in.Set, "keep-continuous")
 	if r.Keep, err = readRetention(in); err != nil {
 		return err
 	}

@@ -65,6 +65,10 @@ type FullBackupRequest struct {
 	// ReadBackLimit is the maximum number of bytes that a backup reads back without Verify. A negative number means no
 	// limit. If it is nil, the limit of the last backup at the target applies.
 	ReadBackLimit *int64 `json:",omitempty"`
+	// Continuous also stores the changes between the scheduled backups. If it is nil, the target's setting stays as it is.
+	Continuous *bool `json:",omitempty"`
+	// KeepContinuous is how long these changes are kept. If it is 0, the span of the last backup at the target applies.
+	KeepContinuous time.Duration `json:",omitempty"`
 }
 
 // FullBackupTarget records the full backups of the cluster at one target.
@@ -86,6 +90,8 @@ type FullBackupTarget struct {
 	Data map[string]time.Time `json:",omitempty"`
 	// Verification is nil if no restore from the target was rehearsed.
 	Verification *Verification `json:",omitempty"`
+	// Continuous is nil unless the plan is continuous.
+	Continuous *ContinuousStatus `json:",omitempty"`
 }
 
 // Kind implements Object.
@@ -142,6 +148,8 @@ type FullBackup struct {
 	Manager string `json:",omitempty"`
 	// Own is true if the backup is in the history of the cluster that lists it.
 	Own bool `json:",omitempty"`
+	// Timeline is set if the backup is the newest moment of a continuous backup.
+	Timeline *Timeline `json:",omitempty"`
 }
 
 // Progress describes the current step of a backup or a restore.
@@ -163,6 +171,8 @@ type FullBackupStatus struct {
 	Outcome    *FullBackupOutcome `json:",omitempty"`
 	// Verification is nil if no restore from the target was rehearsed.
 	Verification *VerificationStatus `json:",omitempty"`
+	// Continuous is nil unless the target has a continuous backup.
+	Continuous *ContinuousStatus `json:",omitempty"`
 }
 
 // Status returns the target's status, without the progress of a backup.
@@ -174,6 +184,7 @@ func (t *FullBackupTarget) Status() FullBackupStatus {
 		DueFrom:    t.DueFrom,
 		CompleteAt: t.CompleteAt,
 		Outcome:    t.Outcome,
+		Continuous: t.Continuous,
 	}
 	s.Verification = t.Verification.Status()
 	if t.Run != nil {
@@ -193,7 +204,7 @@ const KindRestore Kind = "restore"
 // RestoreRequest is a request to restore a full backup.
 type RestoreRequest struct {
 	FullBackupAccess
-	// Backup is the ID of the backup. If it is empty, the last backup up to At is used, or else the latest backup.
+	// Backup is the ID of a backup or a moment. If it is empty, the last one up to At is used, or else the latest one.
 	Backup string    `json:",omitempty"`
 	At     time.Time `json:",omitzero"`
 	// History limits the choice to one history; see FullBackup.History.

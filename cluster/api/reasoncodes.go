@@ -86,6 +86,7 @@ const (
 	ReasonNetworkInUse         ReasonCode = "NetworkInUse"         // The network cannot be removed. Kind says what uses it. Fields: Kind.
 	ReasonVolumeInUse          ReasonCode = "VolumeInUse"          // A container on the node uses the volume. Fields: Name.
 	ReasonTargetFull           ReasonCode = "TargetFull"           // A backup target has refused a write, probably because it is full.
+	ReasonChangesLost          ReasonCode = "ChangesLost"          // A target no longer has the changes that a continuous backup continues.
 	ReasonClusterEmpty         ReasonCode = "ClusterEmpty"         // The cluster has no content, so a restore can replace it once it has only one node.
 	ReasonNotManager           ReasonCode = "NotManager"           // The node is not a manager, or cannot serve as one at the moment.
 	ReasonNoAdvertiseAddress   ReasonCode = "NoAdvertiseAddress"   // The node cannot choose an IP address to advertise: the request must name one.

@@ -197,6 +197,8 @@ type BackupRequest struct {
 	Source   string `json:",omitempty"`
 	Snapshot string `json:",omitempty"`
 	Node     string `json:",omitempty"` // Node is the node that reads from the backup target.
+	// At makes a restore use the last backup or moment up to this time, instead of the latest one.
+	At time.Time `json:",omitzero"`
 	// With names further volumes of the same group that a restore may replace.
 	With []string `json:",omitempty"`
 	// Force allows a restore to replace existing data, and allows a removal to delete the last complete backup.

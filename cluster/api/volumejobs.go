@@ -116,6 +116,8 @@ type VolumeJob struct {
 	Source    string      `json:",omitempty"` // the name that the volume had when it was backed up
 	Snapshot  string      `json:",omitempty"`
 	TakeOver  bool        `json:",omitempty"`
+	// At is BackupRequest.At, for JobListBackup. It needs Version07.
+	At time.Time `json:",omitzero"`
 	// History describes the cluster's history of backups.
 	History string `json:",omitempty"`
 	// ConfirmPrune confirms that the volume is meant to have less data or different data than in earlier
@@ -170,6 +172,8 @@ type JobVolume struct {
 	Hostnames []DataHostname `json:",omitempty"`
 	// ScheduledTo is stored in the trash; see TrashEntry.
 	ScheduledTo []string `json:",omitempty"`
+	// From is the base or the segment that a JobSaveChanges continues.
+	From string `json:",omitempty"`
 }
 
 // JobKind is the type of operation that a VolumeJob performs.
@@ -282,4 +286,6 @@ type RepositoryReport struct {
 	// Origin and Emptied change between two backups if the volume was created again, or was emptied.
 	Origin  string `json:",omitempty"`
 	Emptied string `json:",omitempty"`
+	// Changes is set by a JobSaveChanges.
+	Changes ChangesReport `json:",omitzero"`
 }

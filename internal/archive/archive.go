@@ -149,14 +149,17 @@ func (a *archive) Save(ctx context.Context, b backups.Backup, state io.WriterTo)
 	if err != nil {
 		return b, err
 	}
-	stream := backup.Stream{Name: stateFile, Write: func(w io.Writer) error {
-		_, err := state.WriteTo(w)
-		return err
-	}}
-	s, err := a.catalog.Save(ctx, []backup.Stream{stream}, map[string]string{contentsLabel: string(contents)}, nil)
+	s, err := a.catalog.Save(ctx, stateStreams(state), map[string]string{contentsLabel: string(contents)}, nil)
 	b.ID, b.StateBytes = s.ID, uint64(s.Bytes)
 	b.Added += uint64(s.Added)
 	return b, withReason(err)
+}
+
+func stateStreams(state io.WriterTo) []backup.Stream {
+	return []backup.Stream{{Name: stateFile, Write: func(w io.Writer) error {
+		_, err := state.WriteTo(w)
+		return err
+	}}}
 }
 
 func (a *archive) ReadState(ctx context.Context, id string, w io.Writer) error {
@@ -209,7 +212,10 @@ func (a *archive) ReadBack(ctx context.Context, request backups.ReadBackRequest,
 		}
 		return err
 	})
-	if errors.Is(err, backup.ErrDamaged) { // A repository cannot be opened.
+	if err == nil {
+		err = a.catalog.ReadBackMoments(ctx, request.Since, request.Until)
+	}
+	if errors.Is(err, backup.ErrDamaged) { // A repository or a moment cannot be opened.
 		done.Damage = errors.Join(done.Damage, err)
 		return done, nil
 	}
@@ -242,6 +248,11 @@ func (a *archive) Prune(ctx context.Context, remove []string, kept []backups.Bac
 	}
 	needed, released := neededSnapshots(kept), neededSnapshots(removed)
 	delete(released, backup.ImagesName) // A backup in progress may reuse the snapshot of an image.
+	images, err := a.imagesOfMoments(ctx)
+	if err != nil {
+		return freed, err
+	}
+	needed[backup.ImagesName] = append(needed[backup.ImagesName], images...)
 	err = a.eachRepository(ctx, func(name string, r *backup.Repository) error {
 		if name == backup.CatalogName {
 			return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/backup"
 	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/lib/moments"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 )
@@ -21,6 +22,7 @@ import (
 // Archive holds the full backups at one target; see package internal/archive. Errors of a full target have the reason
 // api.ReasonTargetFull.
 type Archive interface {
+	MomentArchive
 	// ID distinguishes the archive from others, also at the same path of another node.
 	ID() string
 	// Plan returns what a node needs to read and write snapshots. It does not give access to the cluster's state.
@@ -89,9 +91,14 @@ type Backup struct {
 	Missing []string `json:",omitempty"`
 	// IsOvertaken is set if services were deployed during the backup, so that their data may not match their specs.
 	IsOvertaken bool `json:",omitempty"`
+	// Deploying names the stacks that were being deployed at the time of a moment.
+	Deploying []string `json:",omitempty"`
 	// StateBytes is the size of the state with the project files. Added counts what the nodes have uploaded.
 	StateBytes uint64 `json:"-"`
 	Added      uint64
+
+	// moment is set if the backup is a moment of a continuous backup.
+	moment *moments.Moment
 }
 
 // Data is the snapshot of a volume, a host path or written project files.
@@ -155,6 +162,9 @@ func (b Backup) summary(own backuprules.History) api.FullBackup {
 	s.RestoredAt = b.history().Began()
 	s.Manager = b.Header.Manager.Hostname
 	s.Own = own.Includes(b.forRules())
+	if b.moment != nil {
+		s.Timeline = &b.moment.Timeline
+	}
 	return s
 }
 
@@ -172,7 +182,8 @@ func imageBytes(all []Image) (bytes uint64) {
 	return bytes
 }
 
-// List returns the backups at a target, oldest first. v is the cluster's state, or nil if this node does not have it.
+// List returns the backups at a target and the newest moment of each history, oldest first.
+// v is the cluster's state, or nil if this node does not have it.
 func List(ctx context.Context, open Opener, access api.FullBackupAccess, v *store.View) ([]api.FullBackup, error) {
 	archive, err := openForRequest(ctx, open, OpenOptions{FullBackupAccess: access})
 	if err != nil {
@@ -180,6 +191,15 @@ func List(ctx context.Context, open Opener, access api.FullBackupAccess, v *stor
 	}
 	defer archive.Close()
 	all, damaged, err := archive.List(ctx)
+	if err != nil {
+		return nil, refusal(err)
+	}
+	index, err := moments.Open(ctx, archive)
+	if err != nil {
+		return nil, refusal(err)
+	}
+	newest, err := newestMoments(index)
+	all, damaged = sortedIn(all, newest), append(damaged, index.Unreadable...)
 	list := []api.FullBackup{}
 	own := ownHistory(v)
 	for _, b := range all {

@@ -58,7 +58,7 @@ func RestoreCluster(ctx context.Context, open Opener, r api.RestoreRequest, m Ma
 	restore := newRestore(r, archive, b, slices.Concat(notes, b.missingNotes()))
 	restore.Status.Phase = api.RestoreNodes
 	restore.Status.Volumes = clusterPlan(b).Volumes
-	err = readState(ctx, archive, b.ID, func(state *store.Store, rest *bufio.Reader) error {
+	err = readState(ctx, archive, b.stateID(), func(state *store.Store, rest *bufio.Reader) error {
 		if err := prepareState(ctx, state, restore, archive.ID(), b); err != nil {
 			return err
 		}
@@ -156,12 +156,12 @@ func dropTask(tx *store.Tx, id string) error {
 func resumedTarget(t *api.FullBackupTarget, access api.FullBackupAccess, repository string, b Backup) *api.FullBackupTarget {
 	if t.Repository == repository && t.Run != nil {
 		t = withOutcome(t, api.FullBackupOutcome{RunID: t.Run.ID, At: b.At(), Backup: new(b.summary(b.history()))}, &b)
-		if t.Plan.FullBackupAccess = access; t.Plan.Every == 0 {
-			t.Plan = unscheduled(t.Plan)
-		}
 	}
 	t = api.Clone(t)
-	t.Run, t.DueFrom = nil, time.Now().UTC()
+	if t.Repository == repository && t.Plan.Every > 0 {
+		t.Plan.FullBackupAccess = access
+	}
+	t.Run, t.Continuous, t.DueFrom = nil, nil, time.Now().UTC()
 	return t
 }
 

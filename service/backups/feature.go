@@ -77,6 +77,10 @@ func (l leader) run(ctx context.Context) error {
 			if t.Run != nil {
 				start(t.Run.ID, func(ctx context.Context) error { return l.backUp(ctx, t.ID, t.Run.ID) })
 			}
+			if isFollowed(v, t) {
+				wanted[t.ID] = true
+				workers.Start(ctx, t.ID, func(ctx context.Context) { l.follow(ctx, t.ID) })
+			}
 			if state := t.Verification; state != nil && state.Run != nil && !isRestoringCluster(v) {
 				start(state.Results.RunID, func(ctx context.Context) error { return l.verify(ctx, t.ID, state.Results.RunID) })
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
+	"github.com/shoal-cluster/shoal/cluster/lib/moments"
 	"github.com/shoal-cluster/shoal/cluster/store"
 )
 
@@ -51,7 +52,7 @@ func ownHistory(v *store.View) backuprules.History {
 
 const timeFormat = time.DateTime + " MST"
 
-// choose returns the backup that a request asks for. v is the state of the restoring cluster, or nil. warnings name the
+// choose returns the backup or the moment that a request asks for. v is the state of the restoring cluster, or nil. warnings name the
 // backups that may be newer.
 func choose(ctx context.Context, archive Archive, r api.RestoreRequest, v *store.View) (_ Backup, warnings []string, _ error) {
 	all, damaged, err := archive.List(ctx)
@@ -64,28 +65,56 @@ func choose(ctx context.Context, archive Archive, r api.RestoreRequest, v *store
 		}
 		warnings = append(warnings, fmt.Sprintf("backup %s is damaged, and may be newer than the restored one", id))
 	}
-	if len(all) == 0 {
+	if r.Backup != "" && r.History == "" && slices.ContainsFunc(all, func(b Backup) bool { return b.ID == r.Backup }) {
+		b, err := findBackup(all, r) // It stays readable, whatever has happened to the moments.
+		return b, warnings, err
+	}
+	index, err := moments.Open(ctx, archive)
+	if err != nil {
+		return Backup{}, nil, err
+	}
+	newest, err := newestMoments(index)
+	switch {
+	case err != nil:
+		return Backup{}, nil, err
+	case index.Has(r.Backup):
+		b, err := readMoment(ctx, archive, r.Backup, all)
+		return b, momentNotes(b, index, r), err
+	case len(all)+len(newest) == 0:
 		return Backup{}, nil, errors.New(r.Target.URL + " has no backup that is finished and readable")
+	case r.Backup != "" && r.History == "":
+		b, err := findBackup(all, r)
+		return b, warnings, err
 	}
-	if r.Backup == "" || r.History != "" {
-		own := ownHistory(v)
-		h, err := chooseHistory(all, r, own)
-		if err != nil {
-			return Backup{}, nil, err
-		}
-		if last := all[len(all)-1].forRules(); !h.Includes(last) && r.History == "" {
-			warnings = append(warnings, "the backup is from this cluster's own history; another cluster has a newer one in "+last.DescribeHistory())
-		}
-		// A rehearsal that has outlived the original cluster looks like its replacement.
-		isGuess := r.History == "" && h.ClusterID != own.ClusterID && !h.Began().IsZero()
-		if newest := backuprules.NewestOfEach(forRules(all)); isGuess && len(newest) > 1 {
-			warnings = append(warnings, fmt.Sprintf("the restore uses %s; if that cluster was a rehearsal, --history chooses another one, such as %s",
-				newest[0].DescribeHistory(), newest[1].DescribeHistory()))
-		}
-		all = restorableIn(h, all)
+
+	withMoments, own := sortedIn(all, newest), ownHistory(v)
+	h, err := chooseHistory(withMoments, r, own)
+	if err != nil {
+		return Backup{}, nil, err
 	}
-	b, err := findBackup(all, r)
-	return b, warnings, err
+	if r.History == "" {
+		warnings = append(warnings, historyWarnings(forRules(withMoments), h, own)...)
+	}
+	if r.Backup != "" {
+		b, err := findBackup(restorableIn(h, all), r)
+		return b, warnings, err
+	}
+	b, err := chooseInHistory(ctx, index, h, restorableIn(h, all), r)
+	return b, append(warnings, momentNotes(b, index, r)...), err
+}
+
+// historyWarnings names the other histories that a user may have meant, if shoal has chosen the history h.
+func historyWarnings(all []backuprules.Backup, h, own backuprules.History) (warnings []string) {
+	if last := all[len(all)-1]; !h.Includes(last) {
+		warnings = append(warnings, "the backup is from this cluster's own history; another cluster has a newer one in "+last.DescribeHistory())
+	}
+	// A rehearsal that has outlived the original cluster looks like its replacement.
+	isGuess := h.ClusterID != own.ClusterID && !h.Began().IsZero()
+	if newest := backuprules.NewestOfEach(all); isGuess && len(newest) > 1 {
+		warnings = append(warnings, fmt.Sprintf("the restore uses %s; if that cluster was a rehearsal, --history chooses another one, such as %s",
+			newest[0].DescribeHistory(), newest[1].DescribeHistory()))
+	}
+	return warnings
 }
 
 func chooseHistory(all []Backup, r api.RestoreRequest, own backuprules.History) (backuprules.History, error) {
@@ -112,7 +141,7 @@ func restorableIn(h backuprules.History, all []Backup) []Backup {
 	return ownedBy(h, all)
 }
 
-// findBackup returns the backup with the ID of a request, or the last one up to its time. all must not be empty.
+// findBackup returns the backup with the ID of a request, or the last one up to its time.
 func findBackup(all []Backup, r api.RestoreRequest) (Backup, error) {
 	for _, b := range slices.Backward(all) {
 		// A time that a user has copied from the list has no fractions of a second.
@@ -121,6 +150,8 @@ func findBackup(all []Backup, r api.RestoreRequest) (Backup, error) {
 		}
 	}
 	switch {
+	case r.Backup == "" && len(all) == 0:
+		return Backup{}, fmt.Errorf(`%s has no backup up to that time: see "shoal backup ls %[1]s"`, r.Target.URL)
 	case r.Backup == "":
 		return Backup{}, fmt.Errorf("--at %s: the oldest backup is of %s", r.At.UTC().Format(timeFormat), all[0].At().UTC().Format(timeFormat))
 	case r.History != "":

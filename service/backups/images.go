@@ -11,14 +11,15 @@ import (
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/notify"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
 	"github.com/shoal-cluster/shoal/service/images/imagecopies"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // saveImages adds the images that no registry has to a backup. An image that the archive has already needs no node.
-func (s *saver) saveImages(ctx context.Context, b *Backup) error {
-	needed := b.neededImages(s.View())
+func (s *saver) saveImages(ctx context.Context, b *Backup, v *store.View) error {
+	needed := b.neededImages(v)
 	if len(needed) == 0 {
 		return nil
 	}

@@ -53,11 +53,30 @@ func statusForStacks(s api.FullBackupStatus, isOwn func(stack string) bool) api.
 			}
 		}
 	}
+	if c := s.Continuous; c != nil {
+		shown.Continuous = &api.ContinuousStatus{CheckedAt: c.CheckedAt, Problem: hide(c.Problem), Timeline: timelineForStacks(c.Timeline, isOwn)}
+	}
 	if v := s.Verification; v != nil {
 		shown.Verification = &api.VerificationStatus{
 			Every: v.Every, RunID: v.RunID, StartedAt: v.StartedAt, InProgress: v.InProgress, Error: hide(v.Error),
 			Stacks: slices.DeleteFunc(slices.Clone(v.Stacks), func(one api.StackVerification) bool { return !isOwn(one.Stack) }),
 		}
 	}
+	return shown
+}
+
+// timelineForStacks returns the gaps and deployments of some stacks. A gap gets their names in place of those of its volumes,
+// because a volume may be shared with another stack.
+func timelineForStacks(t api.Timeline, isOwn func(stack string) bool) api.Timeline {
+	shown := api.Timeline{Since: t.Since, Until: t.Until, Span: t.Span}
+	for _, g := range t.Gaps {
+		stacks := slices.DeleteFunc(slices.Clone(g.Stacks), func(stack string) bool { return !isOwn(stack) })
+		if len(stacks) > 0 || len(g.Volumes) == 0 {
+			shown.Gaps = append(shown.Gaps, api.TimelineGap{
+				Volumes: stacks, Stacks: stacks, From: g.From, To: g.To, Why: hiddenCause, IsFirstCopy: g.IsFirstCopy,
+			})
+		}
+	}
+	shown.Deployments = slices.DeleteFunc(slices.Clone(t.Deployments), func(d api.TimelineDeployment) bool { return !isOwn(d.Stack) })
 	return shown
 }

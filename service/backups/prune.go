@@ -75,6 +75,11 @@ func (s *saver) prune(ctx context.Context) {
 	case len(s.damaged) > 0:
 		return // The snapshots of a damaged backup would count as unused.
 	}
+	if s.saved.isComplete() && s.outcome.Damage == "" {
+		if err := s.removeEndedTimelines(ctx, all); err != nil {
+			s.outcome.PruneProblem = bounded([]string{err.Error()})[0]
+		}
+	}
 	s.remove(ctx, remove, kept)
 }
 

@@ -102,7 +102,7 @@ func (s *saver) run(ctx context.Context, repository string) (err error) {
 	}
 	defer s.archive.Close()
 	if s.archive.ID() != repository {
-		return fmt.Errorf(`%s has other backups than before: if that is expected, run "shoal backup save --all" with it again`, s.request.Target.URL)
+		return errOtherBackups(s.request.Target.URL)
 	}
 	if s.earlier, s.damaged, err = s.archive.List(ctx); err != nil {
 		return err
@@ -122,6 +122,10 @@ func (s *saver) run(ctx context.Context, repository string) (err error) {
 	}
 	s.prune(ctx)
 	return nil
+}
+
+func errOtherBackups(url string) error {
+	return fmt.Errorf(`%s has other backups than before: if that is expected, run "shoal backup save --all" with it again`, url)
 }
 
 // lastOwn returns the previous backup in the cluster's history, or the zero value.
@@ -200,7 +204,7 @@ func (s *saver) collect(ctx context.Context) (b Backup, v *store.View, err error
 		b = Backup{Added: s.added}
 		s.addData(&b, found, read)
 		before := versionsOf(s.View())
-		if err := errors.Join(s.saveImages(ctx, &b), ctx.Err()); err != nil {
+		if err := errors.Join(s.saveImages(ctx, &b, s.View()), ctx.Err()); err != nil {
 			return b, nil, err
 		}
 		s.added = b.Added
@@ -237,16 +241,9 @@ func (s *saver) commit(ctx context.Context, b Backup, v *store.View) error {
 	if !ok {
 		return errors.New("the leader's own node is not in the cluster's state")
 	}
-	b.Header = HeaderOf(v, self)
-	b.Header.Saved, b.Header.Version = s.Now().UTC(), release.Number
-	b.Stacks = stacksOf(v)
-	b.RestoredAt = s.history.RestoredAt
-	b.Every = s.every
-	if s.Content != nil {
-		for _, files := range s.Content.PrepareBackup(ctx, v) {
-			b.Missing = append(b.Missing, "the project files "+files+": no manager that answers has them")
-		}
-	}
+	b.describeState(v, self, s.history, s.every)
+	b.Header.Saved = s.Now().UTC()
+	s.prepareFiles(ctx, &b, v)
 	b.Missing = bounded(b.Missing)
 	b, err := s.archive.Save(ctx, b, State{View: v, Content: s.Content})
 	if err != nil {
@@ -254,4 +251,23 @@ func (s *saver) commit(ctx context.Context, b Backup, v *store.View) error {
 	}
 	s.saved, s.outcome.Backup = &b, new(b.summary(s.history))
 	return nil
+}
+
+// describeState sets the fields of a backup that say whose state it has. self is the leader.
+func (b *Backup) describeState(v *store.View, self *api.Node, h backuprules.History, every time.Duration) {
+	b.Header = HeaderOf(v, self)
+	b.Header.Version = release.Number
+	b.Stacks = stacksOf(v)
+	b.RestoredAt = h.RestoredAt
+	b.Every = every
+}
+
+// prepareFiles gets the project files of a state to this manager, and notes in a backup which of them are missing.
+func (s *saver) prepareFiles(ctx context.Context, b *Backup, v *store.View) {
+	if s.Content == nil {
+		return
+	}
+	for _, files := range s.Content.PrepareBackup(ctx, v) {
+		b.Missing = append(b.Missing, "the project files "+files+": no manager that answers has them")
+	}
 }

@@ -24,6 +24,9 @@ type listArchive struct {
 	limits  []int64
 }
 
+func (*listArchive) MomentIDs(context.Context) ([]string, error)             { return nil, nil }
+func (*listArchive) RemoveMoments(context.Context, []string) (uint64, error) { return 0, nil }
+
 func (*listArchive) ID() string            { return "" }
 func (*listArchive) Close() error          { return nil }
 func (*listArchive) Plan() *api.BackupPlan { return &api.BackupPlan{} }

@@ -18,7 +18,7 @@ import (
 func (s *saver) surveyData(ctx context.Context) (*volumes.Survey, error) {
 	s.step("saving volumes", 0)
 	s.awaitLocations(ctx)
-	if err := s.noticeFilledPaths(ctx); err != nil {
+	if err := s.noticeFilledPaths(ctx, true); err != nil {
 		return nil, err
 	}
 	return volumes.NewSurvey(s.View()), nil
@@ -146,20 +146,20 @@ func (b *Backup) takeEarlier(last Backup, failed []failure) {
 const askTimeout = 5 * time.Second
 
 // noticeFilledPaths marks the host paths that have got their first files. The leader would otherwise notice that only
-// after minutes.
-func (s *saver) noticeFilledPaths(ctx context.Context) error {
-	for vol := range s.View().Volumes.All() {
+// after minutes. isCautious also marks the paths of nodes that do not answer.
+func (l leader) noticeFilledPaths(ctx context.Context, isCautious bool) error {
+	for vol := range l.View().Volumes.All() {
 		if vol.Type != api.DataHostPath || vol.Created || vol.Home == "" {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, askTimeout)
-		f, hasAnswered := s.Volumes.InspectVolumes(limited, []string{vol.HostPath}, false, vol.Home).Of(vol.HostPath)[vol.Home]
+		f, hasAnswered := l.Volumes.InspectVolumes(limited, []string{vol.HostPath}, false, vol.Home).Of(vol.HostPath)[vol.Home]
 		cancel()
-		if hasAnswered && !f.HasData {
+		if !f.HasData && (hasAnswered || !isCautious) {
 			continue
 		}
 		// A node that does not answer may have files, too, so the backup must say that it misses them.
-		err := s.Store.Update(ctx, func(tx *store.Tx) error {
+		err := l.Store.Update(ctx, func(tx *store.Tx) error {
 			now, exists := tx.Volumes.Get(vol.ID)
 			if !exists || now.Home != vol.Home {
 				return nil

@@ -22,7 +22,7 @@ import (
 
 // readStackPlan returns the plan for restoring a stack into the cluster with the state v.
 func readStackPlan(ctx context.Context, v *store.View, archive Archive, b Backup, r api.RestoreRequest, isVerification bool) (p *stackPlan, _ error) {
-	err := readState(ctx, archive, b.ID, func(saved *store.Store, _ *bufio.Reader) (err error) {
+	err := readState(ctx, archive, b.stateID(), func(saved *store.Store, _ *bufio.Reader) (err error) {
 		p, err = planStack(saved.View(), b, r, isVerification)
 		return err
 	})

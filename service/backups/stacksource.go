@@ -56,7 +56,7 @@ func (s *stackSource) load(ctx context.Context) (context.Context, error) {
 	if err := s.openArchive(ctx); err != nil {
 		return ctx, err
 	}
-	return ctx, readState(ctx, s.archive, s.backup.ID, func(saved *store.Store, rest *bufio.Reader) error {
+	return ctx, readState(ctx, s.archive, s.backup.stateID(), func(saved *store.Store, rest *bufio.Reader) error {
 		p, err := planStack(saved.View(), s.backup, s.request, stored.Verification != nil)
 		if err == nil && s.Content != nil {
 			err = contentapi.RestoreStack(s.Content, rest, saved.View(), s.request.Stack, p.stack)

@@ -19,7 +19,7 @@ import (
 func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackupRequest) (api.Started, error) {
 	started := api.Started{ID: api.NewID()}
 	v := c.View()
-	if err := cmp.Or(validateSave(r), checkFree(v, r)); err != nil {
+	if err := cmp.Or(validateSave(r), checkContinuous(v, r), checkFree(v, r)); err != nil {
 		return started, err
 	}
 	hasExplicitKeep := false
@@ -29,6 +29,11 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 		// A script passes the same flags every time, so only lower numbers are a decision to give up backups.
 		hasExplicitKeep = isLowered(r.Keep, known.Plan.Keep)
 		r.ReadBackLimit = cmp.Or(r.ReadBackLimit, known.Plan.ReadBackLimit)
+		r.Continuous = cmp.Or(r.Continuous, known.Plan.Continuous)
+		r.KeepContinuous = cmp.Or(r.KeepContinuous, known.Plan.KeepContinuous)
+	}
+	if r.IsContinuous() {
+		r.KeepContinuous = cmp.Or(r.KeepContinuous, api.DefaultMomentSpan)
 	}
 	r.Keep = cmp.Or(r.Keep, api.DefaultRetention())
 	options := OpenOptions{FullBackupAccess: r.FullBackupAccess, ClusterID: v.Cluster().ID, Create: true, TakeOver: r.TakeOver}
@@ -74,6 +79,25 @@ func validateSave(r api.FullBackupRequest) error {
 		return control.Invalid("Keep (%s): the numbers of backups must not be negative", k)
 	}
 	return nil
+}
+
+// checkContinuous returns an error if a request asks for a continuous backup that cannot run.
+func checkContinuous(v *store.View, r api.FullBackupRequest) error {
+	if known := targetAt(v, r.Target); known != nil {
+		r.Every = cmp.Or(r.Every, known.Plan.Every)
+		r.Continuous = cmp.Or(r.Continuous, known.Plan.Continuous)
+	}
+	switch span := r.KeepContinuous; {
+	case span != 0 && !r.IsContinuous():
+		return control.Invalid("--keep-continuous needs --continuous")
+	case span != 0 && (span < api.MinMomentSpan || span > api.MaxMomentSpan):
+		return control.Invalid("--keep-continuous %s: must be between 1m and 35d", span)
+	case !r.IsContinuous():
+		return nil
+	case r.Every == 0:
+		return control.Invalid("--continuous needs a schedule, whose backups stay after the moments have expired: add --every 1d")
+	}
+	return v.RequireVersion(api.Version07, "a continuous backup")
 }
 
 // checkFree returns an error if a backup cannot begin now, or its schedule cannot be added.
@@ -139,7 +163,7 @@ func Stop(ctx context.Context, c *control.Control, r endpoint.StopBackups) error
 			if t.Run != nil {
 				t.Outcome = &api.FullBackupOutcome{RunID: t.Run.ID, At: c.Now().UTC(), Error: "it was canceled"}
 			}
-			t.Run, t.Plan = nil, unscheduled(t.Plan)
+			t.Run, t.Continuous, t.Plan = nil, nil, unscheduled(t.Plan)
 			err = errors.Join(err, tx.Put(t))
 		}
 		if !isFound {
@@ -190,6 +214,12 @@ func withOutcome(t *api.FullBackupTarget, o api.FullBackupOutcome, saved *Backup
 	default: // A backup on request may have newer credentials, or another retention.
 		t.Plan.FullBackupAccess, t.Plan.Keep = run.Request.FullBackupAccess, run.Request.Keep
 		t.Plan.ReadBackLimit = run.Request.ReadBackLimit
+		t.Plan.Continuous, t.Plan.KeepContinuous = run.Request.Continuous, run.Request.KeepContinuous
+	}
+	if !t.Plan.IsContinuous() {
+		t.Continuous = nil
+	} else if t.Continuous == nil {
+		t.Continuous = &api.ContinuousStatus{Timeline: api.Timeline{Span: t.Plan.KeepContinuous}, CheckedAt: o.At}
 	}
 	if saved.isComplete() {
 		t.CompleteAt = saved.At()

@@ -311,7 +311,7 @@ func (s *snapshotter) jobFor(survey *Survey, g Group, without []string) api.Volu
 	job, all := s.Job, g.jobVolumes()
 	job.Backup = api.Clone(job.Backup)
 	job.Backup.Keep = 0
-	job.Kind = api.JobBackup
+	job.Kind = cmp.Or(job.Kind, api.JobBackup)
 	job.Volumes = all[:1]
 	job.Without = without
 	job.Pause = !g[0].Settings().NoPause

@@ -74,6 +74,7 @@ type Agent struct {
 	locks    locks
 	commits  namedBarriers
 	streams  streams
+	chains   chains
 	last     lastRounds
 	sequence transferSequence
 	replicas openReplicas
@@ -142,6 +143,10 @@ func (a *Agent) runJob(ctx context.Context, job api.VolumeJob, progress *atomic.
 		return r, nil
 	case api.JobBackup:
 		return a.backUp(ctx, job, &groupCapture{agent: a, progress: progress})
+	case api.JobSaveBase:
+		return a.saveBase(ctx, job, progress)
+	case api.JobSaveChanges:
+		return a.saveChanges(ctx, job)
 	case api.JobBackUpImage:
 		return a.backUpImage(ctx, job, progress)
 	case api.JobRestoreImage:

@@ -81,7 +81,7 @@ func (a *Agent) openRepository(
 		return nil, err
 	}
 	defer a.opening.release()
-	saves := job.Kind == api.JobBackup || job.Kind == api.JobBackUpImage
+	saves := job.Kind == api.JobBackup || job.Kind == api.JobBackUpImage || job.Kind == api.JobSaveBase
 	options := backup.Options{
 		Volume:     name,
 		Passphrase: job.Backup.Passphrase,

@@ -3,9 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,7 +96,7 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 	if own.err != nil {
 		return
 	}
-	pause := sharedPause{gather: c.gatherer(ctx, len(paused)), pause: c.agent.pauser(paused, c.limit(), &c.read)}
+	pause := sharedPause{gather: c.agent.gatherer(ctx, c.jointPause, len(paused)), pause: c.agent.pauser(paused, c.limit(), &c.read)}
 	captured := c.announcer(members)
 	momentID := api.NewID()
 	ownDone := make(chan struct{})
@@ -131,9 +129,9 @@ func (c *groupCapture) limit() pauseLimit {
 
 // gatherer returns a function that waits until all members, also on the other nodes of a joint pause, have stored most of
 // their changes. A member that had to wait then catches up, so a large volume does not lengthen the pause of a busy one.
-func (c *groupCapture) gatherer(ctx context.Context, members int) func() error {
+func (a *Agent) gatherer(ctx context.Context, jointPause string, members int) func() error {
 	var gathered namedBarriers
-	awaitNodes := sync.OnceValue(func() error { return c.agent.takePauseSteps(ctx, c.jointPause, api.PauseGathered, api.PauseCatchUp) })
+	awaitNodes := sync.OnceValue(func() error { return a.takePauseSteps(ctx, jointPause, api.PauseGathered, api.PauseCatchUp) })
 	return func() error {
 		if _, err := gathered.wait(ctx, "", members, 0); err != nil {
 			return err
@@ -186,8 +184,7 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, read []strin
 		momentID += "-" + strconv.Itoa(i)
 	}
 	group := slices.DeleteFunc(slices.Clone(read), func(name string) bool { return !slices.Contains(wanted, name) })
-	labels := map[string]string{}
-	maps.Copy(labels, m.source.labels)
+	labels := m.source.labelsOf(m.JobVolume)
 	if c.point != "" {
 		labels[pointLabel] = c.point
 	}
@@ -200,10 +197,6 @@ func (c *groupCapture) optionsFor(m *backupMember, momentID string, read []strin
 	isRead := func(name string) bool { return slices.Contains(group, name) }
 	if without := slices.DeleteFunc(slices.Clone(wanted), isRead); len(without) > 0 {
 		labels[backup.WithoutLabel] = strings.Join(without, " ")
-	}
-	if len(m.Hostnames) > 0 {
-		raw, _ := json.Marshal(m.Hostnames) // This cannot fail for strings and numbers.
-		labels[backup.HostnamesLabel] = string(raw)
 	}
 	var counted atomic.Int64
 	return backup.BackupOptions{

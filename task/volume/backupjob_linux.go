@@ -3,7 +3,6 @@ package volume
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"go.uber.org/zap"
@@ -123,8 +122,8 @@ func (a *Agent) prepareBackup(ctx context.Context, m *backupMember, store *targe
 	if m.source, err = a.backupSourceOf(ctx, m.JobVolume); err != nil {
 		return err
 	}
-	if plan := m.job.Backup; plan.IsDirectory() && isInside(plan.Target.URL, filepath.Join(m.source.dir, m.source.file)) {
-		return fmt.Errorf("the target %s is inside volume %s itself: choose a directory on another disk", plan.Target.URL, m.Name)
+	if err := checkOutside(m.job.Backup, m.Name, m.source); err != nil {
+		return err
 	}
 	if m.repository, err = a.openRepository(ctx, store, m.job, m.Name, requesters); err != nil {
 		return err

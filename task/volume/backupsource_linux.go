@@ -2,7 +2,9 @@ package volume
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -97,4 +99,23 @@ func (a *Agent) dataElsewhere(ctx context.Context, volume api.JobVolume) (found 
 		}
 	}
 	return found, nil
+}
+
+// labelsOf returns the labels of a snapshot that describe its source.
+func (s backupSource) labelsOf(volume api.JobVolume) map[string]string {
+	labels := map[string]string{}
+	maps.Copy(labels, s.labels)
+	if len(volume.Hostnames) > 0 {
+		raw, _ := json.Marshal(volume.Hostnames) // This cannot fail for strings and numbers.
+		labels[backup.HostnamesLabel] = string(raw)
+	}
+	return labels
+}
+
+// checkOutside returns an error if a backup would be stored in the data that it reads.
+func checkOutside(plan *api.BackupPlan, name string, source backupSource) error {
+	if plan.IsDirectory() && isInside(plan.Target.URL, filepath.Join(source.dir, source.file)) {
+		return fmt.Errorf("the target %s is inside volume %s itself: choose a directory on another disk", plan.Target.URL, name)
+	}
+	return nil
 }

@@ -176,17 +176,24 @@ func (c *continuousJob) prepare(ctx context.Context, volume api.JobVolume) error
 // short a time to be listed. A process of the host is never paused, and must not prevent replication.
 func (c *continuousJob) confirmPause([]task.VolumeUser) error {
 	for name, v := range c.volumes {
-		if !v.history.Baseline.HasChangedSincePass() {
-			continue
+		if v.history.Baseline.HasChangedSincePass() {
+			return c.disturbed.count(name)
 		}
-		c.disturbed++
-		if c.disturbed > maxDisturbed {
-			return nil
-		}
-		return fmt.Errorf("%w: volume %s has changed during the pause", errWritersChanged, name)
 	}
 	c.disturbed = 0
 	return nil
+}
+
+// disturbances is the number of consecutive pauses during which a volume has changed.
+type disturbances int
+
+// count adds a pause, and returns an error unless the writer counts as a process of the host by now.
+func (d *disturbances) count(volume string) error {
+	*d++
+	if *d > maxDisturbed {
+		return nil
+	}
+	return fmt.Errorf("%w: volume %s has changed during the pause", errWritersChanged, volume)
 }
 
 // sendChanges makes one transfer. A pause that reaches its limit is only an error if that happens repeatedly.
@@ -274,21 +281,15 @@ func (c *continuousJob) countLongPause() error {
 }
 
 func (c *continuousJob) longPauseError() error {
-	likely := "the disk may be overloaded, or the volume may have large files that are mapped into memory"
-	if w := c.volumes[c.job.Volumes[0].Name].watcher; w != nil && !w.TracksDirectIO() {
-		likely += ", or that get direct I/O, which needs Linux 6.4 or later"
-	}
+	likely := likelyLongPause(c.volumes[c.job.Volumes[0].Name].watcher)
 	return fmt.Errorf("%w of %s: %s; meanwhile, the volume is replicated periodically with longer pauses, as with %s",
 		errLongPause, c.agent.streams.longestPause, cmp.Or(c.whyUntracked(), likely), api.CopiesLabel)
 }
 
 func (c *continuousJob) whyUntracked() string {
 	for _, volume := range c.job.Volumes {
-		if err := c.volumes[volume.Name].unlisted; err != nil {
-			return fmt.Sprintf("each round checks all files, because changes cannot be tracked (%v)", err)
-		}
-		if err := c.volumes[volume.Name].untracked; err != nil {
-			return fmt.Sprintf("changed files are read completely, because writes cannot be tracked (%v)", err)
+		if why := c.volumes[volume.Name].whyUntracked(); why != "" {
+			return why
 		}
 	}
 	return ""

@@ -3,6 +3,7 @@ package volume
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -83,7 +84,7 @@ type stream struct {
 	slow                string // see api.ReplicationReport
 
 	repeats   int // the number of consecutive rounds that were discarded for a reason that passes
-	disturbed int // the number of consecutive pauses during which a volume has changed
+	disturbed disturbances
 
 	failedFallbacks int
 	fallbackRetryAt time.Time
@@ -254,4 +255,24 @@ func (ss *streams) untrackRanges(v *streamVolume) {
 		ss.watchers.Release(v.watcher)
 		v.watcher = nil
 	}
+}
+
+// whyUntracked says why a round has to read more than the changes of a volume. It returns "" if it does not.
+func (v *streamVolume) whyUntracked() string {
+	if v.unlisted != nil {
+		return fmt.Sprintf("each round checks all files, because changes cannot be tracked (%v)", v.unlisted)
+	}
+	if v.untracked != nil {
+		return fmt.Sprintf("changed files are read completely, because writes cannot be tracked (%v)", v.untracked)
+	}
+	return ""
+}
+
+// likelyLongPause names the usual causes of a long pause if changes are tracked. w may be nil.
+func likelyLongPause(w *writes.Watcher) string {
+	likely := "the disk may be overloaded, or the volume may have large files that are mapped into memory"
+	if w != nil && !w.TracksDirectIO() {
+		likely += ", or that get direct I/O, which needs Linux 6.4 or later"
+	}
+	return likely
 }

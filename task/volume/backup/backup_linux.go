@@ -34,6 +34,8 @@ type BackupOptions struct {
 	Captured   func(pause time.Duration)
 	// BeforeCommit is called when all data has been sent. If it returns an error, no snapshot is stored.
 	BeforeCommit func() error
+
+	isBase bool // see SaveBase
 }
 
 // Backup stores dir as a new snapshot. It reads only files that have changed since the last snapshot, and
@@ -82,6 +84,7 @@ type backup struct {
 	splitter *splitter
 	chunks   map[place]*chunkID
 	record   record
+	blocks   *blockHashes // nil unless the snapshot is a base
 }
 
 // place identifies an extent of a file by path and position. The extent's hash alone is not enough, because
@@ -100,6 +103,11 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 	known, err := b.loadParent(ctx)
 	if err != nil {
 		return err
+	}
+	if o.isBase {
+		b.record.ID = newBaseID(b.options.History.Name())
+		b.blocks = &blockHashes{of: map[place][]tree.Extent{}}
+		forgetRecentFiles(known, time.Now())
 	}
 	u := b.newUploader(ctx, &b.meter)
 	b.splitter = newSplitter(b.index, u)
@@ -188,6 +196,9 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 	}
 	b.record.Files, b.chunks = len(m.files)-1, nil
 	b.record.Manifest, err = b.splitter.storeManifest(m)
+	if err == nil && b.blocks != nil {
+		b.record.Blocks, err = b.splitter.storeBytes(b.blocks.encode(m))
+	}
 	return captured.Pause, err
 }
 
@@ -198,6 +209,7 @@ func (b *backup) storeFile(_ context.Context, c *tree.Content) (extents []tree.E
 			e := tree.Extent{Range: tree.Range{Offset: offset, Length: int64(len(chunk))}, Hash: tree.Sum(chunk)}
 			id := new(chunkID)
 			extents, offset, b.chunks[place{c.Path, e}] = append(extents, e), e.End(), id
+			b.blocks.add(c, e, chunk)
 			b.meter.add(len(chunk), 0)
 			return id
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/shoal-cluster/shoal/cluster/lib/moments"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
 
@@ -14,8 +15,8 @@ import (
 // volumes it has. No volume's name begins with an underscore.
 const (
 	ClusterFolder = "_cluster"
-	CatalogName   = "_catalog"
-	ImagesName    = "_images"
+	CatalogName   = moments.StateRepository
+	ImagesName    = moments.ImagesRepository
 )
 
 // CatalogWorkFactor makes scrypt use 128 MiB. With the default of twice as much, the leader would need more than 300 MB.

@@ -62,7 +62,7 @@ func isLost(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is
 // damageError is the error returned when a download could not retrieve all chunks.
 type damageError struct {
 	lost  []chunkID
-	packs []string // names of the packs that contain lost chunks; any other lost chunks are not in any pack
+	packs []string // paths of the packs that contain lost chunks; any other lost chunks are not in any pack
 	from  string   // path of the folder that contains the packs
 	// unmarked is the error that prevented a damaged pack from being marked as one that later backups must avoid.
 	unmarked error
@@ -82,9 +82,9 @@ func (d *damageError) describe() string {
 	case 0:
 		return fmt.Sprintf("%s: a pack is missing from %s, or has no readable table", ErrDamaged, d.from)
 	case 1:
-		return fmt.Sprintf("%s: %s/%s has wrong data", ErrDamaged, d.from, d.packs[0])
+		return fmt.Sprintf("%s: %s has wrong data", ErrDamaged, d.packs[0])
 	}
-	return fmt.Sprintf("%s: %s/%s and %d more packs have wrong data", ErrDamaged, d.from, d.packs[0], len(d.packs)-1)
+	return fmt.Sprintf("%s: %s and %d more packs have wrong data", ErrDamaged, d.packs[0], len(d.packs)-1)
 }
 
 // download calls the use function with the verified data of each distinct chunk, concurrently and in any
@@ -98,7 +98,8 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 	group.SetLimit(maxConcurrentReads)
 	for _, read := range reads {
 		group.Go(func() error {
-			data, err := r.store.Get(groupCtx, read.pack.path(), int64(read.offset), int64(read.length))
+			holder := cmp.Or(read.pack.changes, r)
+			data, err := holder.store.Get(groupCtx, read.pack.path(), int64(read.offset), int64(read.length))
 			if err != nil && !isLost(err) {
 				return err
 			}
@@ -109,9 +110,9 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 			for _, id := range read.ids {
 				at := x.chunks[id]
 				sealed := data[min(int(at.offset-read.offset), len(data)):min(int(at.end()-read.offset), len(data))]
-				if isDamaged, err := r.keys.useChunk(id, sealed, use); isDamaged {
+				if isDamaged, err := holder.keys.useChunk(id, sealed, use); isDamaged {
 					mu.Lock()
-					lost, bad[at.pack.name] = append(lost, id), at.pack
+					lost, bad[holder.store.path(at.pack.path())] = append(lost, id), at.pack
 					mu.Unlock()
 				} else if err != nil {
 					return err
@@ -124,7 +125,7 @@ func (r *Repository) download(ctx context.Context, x *index, ids []chunkID, m *m
 	var unmarked error
 	for _, p := range bad {
 		p.avoid = true
-		if r.isOurs {
+		if r.isOurs && p.changes == nil {
 			unmarked = cmp.Or(unmarked, r.markAvoided(ctx, p))
 		}
 	}

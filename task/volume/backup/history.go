@@ -87,3 +87,6 @@ func (r *Repository) latestID(ctx context.Context) (string, error) {
 	}
 	return list.Find(Latest).ID, nil
 }
+
+// HistoryName returns the name of the history that the repository was opened for.
+func (r *Repository) HistoryName() string { return r.options.History.Name() }

@@ -89,7 +89,19 @@ func splitIDs(b []byte) (ids []chunkID) {
 // readManifest reads the list of files in a snapshot. If the error is ErrDamaged, it also returns the entries
 // that are still readable.
 func (r *Repository) readManifest(ctx context.Context, x *index, s record) (manifest, error) {
-	ids := splitIDs(s.Manifest)
+	parts, err := r.readChunks(ctx, x, splitIDs(s.Manifest))
+	if err != nil {
+		return salvageManifest(parts, x), fmt.Errorf("read the list of files of backup %s: %w", s.ID, err)
+	}
+	m, err := decodeManifest(slices.Concat(parts...), s.Files)
+	if err != nil {
+		return manifest{}, r.damaged(snapshotPath(s.ID), "has an invalid list of files: "+err.Error())
+	}
+	return m, nil
+}
+
+// readChunks returns the data of each chunk, or nil for a chunk that it could not read.
+func (r *Repository) readChunks(ctx context.Context, x *index, ids []chunkID) ([][]byte, error) {
 	parts := make([][]byte, len(ids))
 	err := r.download(ctx, x, ids, &meter{}, func(id chunkID, plain []byte) error {
 		for i := range ids {
@@ -99,12 +111,5 @@ func (r *Repository) readManifest(ctx context.Context, x *index, s record) (mani
 		}
 		return nil
 	})
-	if err != nil {
-		return salvageManifest(parts, x), fmt.Errorf("read the list of files of backup %s: %w", s.ID, err)
-	}
-	m, err := decodeManifest(slices.Concat(parts...), s.Files)
-	if err != nil {
-		return manifest{}, r.damaged(snapshotPath(s.ID), "has an invalid list of files: "+err.Error())
-	}
-	return m, nil
+	return parts, err
 }

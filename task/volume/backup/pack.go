@@ -21,9 +21,16 @@ type pack struct {
 	size  int64
 	table []byte // the ID and the encrypted length of each chunk; nil if the table cannot be read
 	avoid bool   // true if the pack is damaged or about to be removed, so new snapshots must not refer to it
+	// changes is set for an object of a segment, whose frames are read like chunks. name is then its path in that repository.
+	changes *Repository
 }
 
-func (p *pack) path() string { return path.Join(packFolder, p.name) }
+func (p *pack) path() string {
+	if p.changes != nil {
+		return p.name
+	}
+	return path.Join(packFolder, p.name)
+}
 
 // location is the position of an encrypted chunk in a pack.
 type location struct {

@@ -132,6 +132,9 @@ func (c *pruner) run(ctx context.Context, choose snapshotSelector) error {
 	if err != nil {
 		return err
 	}
+	if err := c.keepBases(ctx); err != nil {
+		return err
+	}
 	for _, id := range removed {
 		if err := c.store.Delete(ctx, snapshotPath(id)); err != nil {
 			return err
@@ -179,7 +182,7 @@ func (c *pruner) markNeeded(ctx context.Context, id string) (whole bool, _ error
 		return false, err
 	}
 	whole = true
-	for _, chunk := range append(m.chunks, splitIDs(s.Manifest)...) {
+	for _, chunk := range slices.Concat(m.chunks, splitIDs(s.Manifest), splitIDs(s.Blocks)) {
 		c.needed[chunk], whole = true, whole && c.index.usable(chunk)
 	}
 	return whole, nil

@@ -16,8 +16,13 @@ const ReadBackPeriod = 30 * 24 * time.Hour
 // isDue reports whether the turn of a pack to be read back has come between two times. The random name of the pack gives
 // it a fixed moment in each period, so nothing has to record what was read.
 func (p *pack) isDue(since, until time.Time) bool {
-	const period = int64(ReadBackPeriod / time.Second)
 	fraction, _ := strconv.ParseUint(p.name[:8], 16, 32) // Names are hexadecimal.
+	return isTurn(uint32(fraction), since, until)
+}
+
+// isTurn reports whether the moment at a fraction of each period lies between two times.
+func isTurn(fraction uint32, since, until time.Time) bool {
+	const period = int64(ReadBackPeriod / time.Second)
 	moment := int64(fraction) * period / (math.MaxUint32 + 1)
 	wait := ((moment-since.Unix())%period + period) % period
 	return wait < until.Unix()-since.Unix()
@@ -29,6 +34,11 @@ func (p *pack) isDue(since, until time.Time) bool {
 func (r *Repository) ReadBack(
 	ctx context.Context, since, until time.Time, maxBytes int64, progress func(Stats),
 ) (read int64, isPartial bool, _ error) {
+	m := &meter{progress: progress}
+	if r.options.Volume == ChangesName {
+		isPartial, err := r.readBackSegments(ctx, since, until, maxBytes, m)
+		return m.stats.Transferred, isPartial, err
+	}
 	x, err := r.loadIndex(ctx)
 	if err != nil {
 		return 0, false, err
@@ -46,7 +56,6 @@ func (r *Repository) ReadBack(
 			}
 		}
 	}
-	m := &meter{progress: progress}
 	err = r.download(ctx, x, due, m, func(chunkID, []byte) error { return nil })
 	return m.stats.Transferred, maxBytes < 0, err
 }

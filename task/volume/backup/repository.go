@@ -257,3 +257,18 @@ func (f folder) deleteAll(ctx context.Context, names []string) error {
 	}
 	return nil
 }
+
+// deleteInAnyOrder removes objects with few requests if the store can do that; see target.Target.DeleteAll.
+func (f folder) deleteInAnyOrder(ctx context.Context, names []string) error {
+	store, ok := f.store.(interface {
+		DeleteAll(context.Context, []string) error
+	})
+	if !ok {
+		return f.deleteAll(ctx, names)
+	}
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = f.path(name)
+	}
+	return store.DeleteAll(ctx, paths)
+}

@@ -41,6 +41,8 @@ type Snapshot struct {
 type record struct {
 	Snapshot
 	Manifest []byte // the IDs of the manifest's chunks
+	// Blocks has the IDs of the chunks with the hashes of a base's blocks.
+	Blocks []byte `json:",omitempty"`
 }
 
 const idRandomSize = 4
@@ -53,7 +55,12 @@ func sequence(id string) uint64 {
 	return 0
 }
 
-func snapshotPath(id string) string { return path.Join(snapshotFolder, id) }
+func snapshotPath(id string) string {
+	if isBaseID(id) {
+		return path.Join(baseFolder, id)
+	}
+	return path.Join(snapshotFolder, id)
+}
 
 // snapshotNames lists the objects in the repository's snapshots folder.
 type snapshotNames struct {
@@ -107,7 +114,7 @@ func (r *Repository) readRecord(ctx context.Context, id string) (s record, _ err
 		id = latest
 	}
 	unknown := r.unknownSnapshot(id)
-	if sequence(id) == 0 {
+	if sequence(id) == 0 && !isBaseID(id) {
 		return s, unknown
 	}
 	sealed, err := r.store.Get(ctx, snapshotPath(id), 0, maxObject)

@@ -24,6 +24,11 @@ type Stream struct {
 
 // Save stores streams as the files of a new snapshot. progress may be nil.
 func (r *Repository) Save(ctx context.Context, streams []Stream, labels map[string]string, progress func(Stats)) (Snapshot, error) {
+	return r.saveAs(ctx, "", streams, labels, progress)
+}
+
+// saveAs gives the snapshot the next ID if id is "".
+func (r *Repository) saveAs(ctx context.Context, id string, streams []Stream, labels map[string]string, progress func(Stats)) (Snapshot, error) {
 	if err := r.mayWrite(ctx); err != nil {
 		return Snapshot{}, err
 	}
@@ -40,7 +45,7 @@ func (r *Repository) Save(ctx context.Context, streams []Stream, labels map[stri
 	if err != nil {
 		return Snapshot{}, err
 	}
-	s := record{Snapshot: Snapshot{ID: names.nextID(), Time: time.Now().UTC(), Labels: labels, Files: len(streams)}}
+	s := record{Snapshot: Snapshot{ID: cmp.Or(id, names.nextID()), Time: time.Now().UTC(), Labels: labels, Files: len(streams)}}
 	m := &meter{progress: progress}
 	u := r.newUploader(ctx, m)
 	if err := u.finish(newSplitter(x, u).storeStreams(streams, &s)); err != nil {
@@ -100,8 +105,9 @@ func (s *splitter) storeStream(stream Stream, f *tree.File) (ids []chunkID, _ er
 }
 
 // storeManifest stores a list of files, and returns the IDs of its chunks for the snapshot's record.
-func (s *splitter) storeManifest(m manifest) ([]byte, error) {
-	data := m.encode()
+func (s *splitter) storeManifest(m manifest) ([]byte, error) { return s.storeBytes(m.encode()) }
+
+func (s *splitter) storeBytes(data []byte) ([]byte, error) {
 	ids := make([]chunkID, 0, len(data)/minChunk+1) // The slice must never be reallocated, because workers hold pointers into it.
 	err := s.split(bytes.NewReader(data), int64(len(data)), func([]byte) *chunkID {
 		ids = append(ids, chunkID{})

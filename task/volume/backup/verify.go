@@ -33,10 +33,24 @@ type contents struct {
 	manifest
 	index    *index
 	unlisted int // number of entries whose names are lost; see Damage.Unlisted
+	// positions has the extents of a segment that do not begin with their chunk.
+	positions map[blockPlace]int
+}
+
+// dataOf returns the part of a chunk that is an extent's data, or nil if the chunk does not have that data.
+func (c contents) dataOf(e *tree.Extent, id chunkID, chunk []byte) []byte {
+	data := chunk[min(c.positions[blockPlace{id, e.Hash}], len(chunk)):]
+	if int64(len(data)) < e.Length || tree.Sum(data[:e.Length]) != e.Hash {
+		return nil
+	}
+	return data[:e.Length]
 }
 
 // openSnapshot reads the record of a snapshot and the selected part of its manifest.
 func (r *Repository) openSnapshot(ctx context.Context, id string, o ReadOptions) (c contents, _ error) {
+	if isSegmentID(id) {
+		return r.openSegment(ctx, id, o)
+	}
 	s, err := r.readRecord(ctx, id)
 	if err != nil {
 		return c, err
@@ -93,10 +107,10 @@ func (r *Repository) read(ctx context.Context, id string, o ReadOptions, write f
 		uses[id] = append(uses[id], p)
 		progress.stats.Total += p.extent.Length
 	}
-	err = r.download(ctx, c.index, c.chunks, &progress, func(id chunkID, data []byte) error {
-		sum := tree.Sum(data)
+	err = r.download(ctx, c.index, c.chunks, &progress, func(id chunkID, chunk []byte) error {
 		for _, p := range uses[id] {
-			if p.extent.Length != int64(len(data)) || p.extent.Hash != sum {
+			data := c.dataOf(p.extent, id, chunk)
+			if data == nil {
 				return r.damaged(snapshotPath(c.ID), fmt.Sprintf("has a wrong chunk for %q", p.file.Path))
 			}
 			if err := write(p, data); err != nil {

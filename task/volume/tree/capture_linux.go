@@ -49,6 +49,8 @@ type Options struct {
 	// SpoolDir is the directory that temporarily holds the changes read during the pause. For reflinks to
 	// work, it must be on the same mount as the captured directory.
 	SpoolDir string
+	// SpoolLimit, if set, fails a capture that would copy more bytes into SpoolDir.
+	SpoolLimit int64
 	// StoreLater delays all calls of Store until the directory was captured. That takes as little time as copying the
 	// changes, but SpoolDir needs space for them. It has no effect without Pause.
 	StoreLater bool
@@ -334,7 +336,8 @@ func (c *capture) read(ctx context.Context, f *File, known []Extent, take conten
 		if fd, err = h.open(unix.O_RDONLY); err != nil {
 			return c.dir.fail("open", f.Path, err)
 		}
-		content = &Content{Path: f.Path, Size: h.Size, Known: known, source: os.NewFile(uintptr(fd), filepath.Join(c.dir.path, f.Path))}
+		content = &Content{Path: f.Path, Size: h.Size, Inode: h.Stamp.Inode, Known: known}
+		content.source = os.NewFile(uintptr(fd), filepath.Join(c.dir.path, f.Path))
 		defer content.source.Close()
 	}
 	complete := true

@@ -30,6 +30,7 @@ type Content struct {
 	Path    string
 	From    string // previous path of a renamed file; the Known extents are stored under that path
 	Size    int64
+	Inode   uint64
 	Known   []Extent // extents already stored for this path; must not be modified
 	Kept    []Extent // extents of Known that are unchanged in the file; must not be modified
 	Changed []Range  // data ranges of the file that the Kept extents do not cover

@@ -61,5 +61,8 @@ func (c *capture) openSpool() (err error) {
 	c.FirstPass.Close()
 	c.spooled = map[string]*Content{}
 	c.spool, err = newSpool(c.SpoolDir)
+	if err == nil {
+		c.spool.limit = c.SpoolLimit
+	}
 	return err
 }

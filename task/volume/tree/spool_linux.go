@@ -27,6 +27,8 @@ type spool struct {
 	file *os.File
 	mu   sync.Mutex
 	end  int64
+	// copied counts the bytes that take space, which clones do not. limit is Options.SpoolLimit.
+	copied, limit int64
 }
 
 // block is a part of a file whose data is in the spool.
@@ -50,11 +52,15 @@ func newSpool(dir string) (*spool, error) {
 }
 
 // allocate reserves size bytes, and returns their offset.
-func (s *spool) allocate(size int64) int64 {
+func (s *spool) allocate(size int64) (int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.copied += size
+	if s.limit > 0 && s.copied > s.limit {
+		return 0, errors.New("the disk has too little free space for the changes that wait to be stored")
+	}
 	s.end += size
-	return s.end - size
+	return s.end - size, nil
 }
 
 // reflink appends a copy-on-write clone of the start of c's file, or of the whole file if length is 0. It returns false
@@ -154,7 +160,10 @@ func (s *spool) update(source *os.File, batch []block) error {
 		at, had := run[0].at, run[0].Hash
 		isNew := at == unspooled
 		if isNew {
-			at = s.allocate(int64(len(part)))
+			var err error
+			if at, err = s.allocate(int64(len(part))); err != nil {
+				return err
+			}
 		}
 		for i, b := range run {
 			run[i].Hash = Sum(data[b.Offset-start : b.End()-start])

@@ -16,6 +16,7 @@ func Unchanged(ctx context.Context, dir string, o Options) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = d.Close() }()
+	d.only = o.File
 	c, err := newCapture(d, o, true)
 	if err != nil {
 		return false, err

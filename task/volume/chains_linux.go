@@ -1,0 +1,154 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
+	"github.com/shoal-cluster/shoal/task/volume/target"
+)
+
+// chains holds the state of continuous backups between their jobs. It is only in memory: without it, the next job reads the
+// list of files from the target, and compares the volume with that list.
+type chains struct {
+	connections idleCache[connectionKey, *connection]
+	volumes     idleCache[chainKey, *chainVolume]
+}
+
+// connectionKey has the credentials, so that a job with other credentials gets another connection.
+type connectionKey struct {
+	target  api.BackupTarget
+	dataKey secret.Value
+}
+
+// connection is an open target. Opening it for each job would triple the requests.
+type connection struct {
+	mu      sync.Mutex
+	store   *target.Target
+	changes *backup.Repository
+}
+
+func (c *connection) close() {
+	if c.store != nil {
+		_ = c.store.Close() // All writes have returned their results.
+	}
+}
+
+// connect opens the target of a job, unless it is open.
+func (a *Agent) connect(ctx context.Context, c *connection, job api.VolumeJob) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.store != nil {
+		return nil
+	}
+	changes, store, err := a.open(ctx, job, backup.ChangesName)
+	c.changes, c.store = changes, store
+	return err
+}
+
+// chainKey identifies a volume at a target. Each target has its own data key.
+type chainKey struct {
+	dataKey secret.Value
+	volume  string
+}
+
+// chainVolume is the state of one volume at one target.
+type chainVolume struct {
+	// turn guards all other fields.
+	turn    contextMutex
+	streams *streams
+	streamVolume
+	// chain is nil until a job has opened it.
+	chain *backup.Chain
+	// isConsistent is false while the chain has only its base, which was read without a pause.
+	isConsistent bool
+	skipped      []string // the warnings of the last capture
+
+	// The following fields are used for the first volume of a job.
+	series    *backup.Series
+	seriesOf  string // the name of the history of series
+	disturbed disturbances
+	lastWork  time.Duration
+}
+
+func (v *chainVolume) close() { v.streams.untrack(&v.streamVolume) }
+
+// follow tracks the changes of a volume, and makes its chain end at the snapshot that the leader knows.
+func (a *Agent) follow(ctx context.Context, v *chainVolume, m *backupMember, store *target.Target) (err error) {
+	if m.source, err = a.backupSourceOf(ctx, m.JobVolume); err != nil {
+		return err
+	}
+	if v.Dir != m.source.dir {
+		a.streams.untrack(&v.streamVolume)
+		v.Dir = m.source.dir
+	}
+	if v.chain == nil || v.chain.Last().ID != m.From {
+		if err := a.openChain(ctx, v, m, store); err != nil {
+			return err
+		}
+	}
+	if m.source.file == "" { // The other files beside a single file may be many.
+		a.streams.track(ctx, &v.streamVolume, a.Log)
+		v.history.Baseline.Audit(auditSize)
+	}
+	return nil
+}
+
+func (a *Agent) openChain(ctx context.Context, v *chainVolume, m *backupMember, store *target.Target) error {
+	v.chain = nil
+	repository, err := a.openRepository(ctx, store, m.job, m.Name, nil)
+	if err != nil {
+		return markLostChain(err)
+	}
+	chain, files, err := repository.OpenChain(ctx, m.From)
+	if err != nil {
+		return markLostChain(fmt.Errorf("continue the backup of volume %s: %w", m.Name, err))
+	}
+	v.history.Baseline.Reset(files)
+	v.chain = chain
+	v.isConsistent = chain.HasSegments()
+	debug.FreeOSMemory() // The list of files takes far more memory while it is read than afterwards.
+	return nil
+}
+
+// markLostChain tells the leader to begin a new chain if the target no longer has the present one.
+func markLostChain(err error) error {
+	if errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrNoSnapshot) || errors.Is(err, backup.ErrNoRepository) {
+		return api.WithCode(err, api.ReasonChangesLost)
+	}
+	return err
+}
+
+// saveBase stores the files of a volume as the base of a new chain. It pauses nothing, and runs no commands.
+func (a *Agent) saveBase(ctx context.Context, job api.VolumeJob, progress *atomic.Uint64) (r api.JobResult, _ error) {
+	volume := job.Volumes[0]
+	source, err := a.backupSourceOf(ctx, volume)
+	if err != nil {
+		return r, err
+	}
+	if err := checkOutside(job.Backup, volume.Name, source); err != nil {
+		return r, err
+	}
+	repository, store, err := a.open(ctx, job, volume.Name)
+	if err != nil {
+		return r, err
+	}
+	defer func() { _ = store.Close() }()
+	defer debug.FreeOSMemory()
+	base, _, err := repository.SaveBase(ctx, source.dir, backup.BackupOptions{
+		File:     source.file,
+		Limit:    int64(job.Limit),
+		Node:     a.hostname(),
+		Labels:   source.labelsOf(volume),
+		Progress: func(s backup.Stats) { progress.Store(uint64(s.Transferred)) },
+	})
+	r.Snapshots = []api.VolumeSnapshot{backup.Listing{}.Describe(base)}
+	return r, err
+}
