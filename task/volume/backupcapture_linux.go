@@ -96,6 +96,14 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 	if own.err != nil {
 		return
 	}
+	hashes := map[string]*tree.HashCache{}
+	for _, m := range members {
+		// A scheduled backup compares whole files, so it does not depend on the kernel's events as the moments do.
+		if c.storeLater {
+			hashes[m.Name] = c.agent.chains.forkHashes(ctx, m.Name, m.source.dir)
+			defer hashes[m.Name].Close()
+		}
+	}
 	pause := sharedPause{gather: c.agent.gatherer(ctx, c.jointPause, len(paused)), pause: c.agent.pauser(paused, c.limit(), &c.read)}
 	captured := c.announcer(members)
 	momentID := api.NewID()
@@ -104,6 +112,7 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 	for _, m := range members[1:] {
 		options := c.optionsFor(m, momentID, names)
 		options.Captured = captured
+		options.Hashes = hashes[m.Name]
 		options.BeforeCommit = func() error {
 			<-ownDone
 			return own.err
@@ -115,6 +124,7 @@ func (c *groupCapture) attempt(ctx context.Context, members []*backupMember) {
 	}
 	options := c.optionsFor(own, momentID, names)
 	options.Captured = captured
+	options.Hashes = hashes[own.Name]
 	own.store(ctx, options, pause)
 	close(ownDone)
 	if own.err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/task/volume/backup"
 	"github.com/shoal-cluster/shoal/task/volume/target"
+	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
 // chains holds the state of continuous backups between their jobs. It is only in memory: without it, the next job reads the
@@ -116,6 +117,26 @@ func (a *Agent) openChain(ctx context.Context, v *chainVolume, m *backupMember, 
 	v.isConsistent = chain.HasSegments()
 	debug.FreeOSMemory() // The list of files takes far more memory while it is read than afterwards.
 	return nil
+}
+
+// forkHashes returns what a continuous backup knows about the blocks of a volume, or nil. The caller must close the result.
+func (c *chains) forkHashes(ctx context.Context, name, dir string) *tree.HashCache {
+	v, release, exists := c.volumes.acquireAny(func(key chainKey) bool { return key.volume == name })
+	if !exists {
+		return nil
+	}
+	defer release(streamExpiry)
+	// A round that waits for its target must not delay a deployment.
+	ctx, cancel := context.WithTimeout(ctx, 2*shortPause)
+	defer cancel()
+	if v.turn.take(ctx) != nil {
+		return nil
+	}
+	defer v.turn.release()
+	if v.Dir != dir {
+		return nil
+	}
+	return v.history.Hashes.Fork()
 }
 
 // markLostChain tells the leader to begin a new chain if the target no longer has the present one.

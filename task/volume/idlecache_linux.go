@@ -31,16 +31,31 @@ func (c *idleCache[K, V]) acquire(key K, create func() V) (value V, release func
 		c.entries[key] = e
 	}
 	e.users++
-	return e.value, func(keepFor time.Duration) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		e.users--
-		if e.expiry == nil {
-			e.expiry = time.AfterFunc(keepFor, func() { c.expire(key, e) })
-		} else {
-			e.expiry.Reset(keepFor)
+	return e.value, func(keepFor time.Duration) { c.release(key, e, keepFor) }
+}
+
+func (c *idleCache[K, V]) release(key K, e *idleEntry[V], keepFor time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e.users--
+	if e.expiry == nil {
+		e.expiry = time.AfterFunc(keepFor, func() { c.expire(key, e) })
+	} else {
+		e.expiry.Reset(keepFor)
+	}
+}
+
+// acquireAny is like acquire for an existing value whose key matches.
+func (c *idleCache[K, V]) acquireAny(matches func(K) bool) (value V, release func(keepFor time.Duration), exists bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, e := range c.entries {
+		if matches(key) {
+			e.users++
+			return e.value, func(keepFor time.Duration) { c.release(key, e, keepFor) }, true
 		}
 	}
+	return value, nil, false
 }
 
 func (c *idleCache[K, V]) expire(key K, e *idleEntry[V]) {

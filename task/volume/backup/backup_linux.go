@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"io"
 	"slices"
 	"time"
 
@@ -28,7 +29,8 @@ type BackupOptions struct {
 	Labels   map[string]string
 	// File limits the backup to the entry of this name in the directory.
 	File string
-	// FirstPass, StoreLater and Captured are as in tree.Options.
+	// Hashes, FirstPass, StoreLater and Captured are as in tree.Options.
+	Hashes     *tree.HashCache
 	FirstPass  *tree.FirstPass
 	StoreLater bool
 	Captured   func(pause time.Duration)
@@ -66,13 +68,13 @@ func (r *Repository) Backup(ctx context.Context, dir string, o BackupOptions) (S
 	return b.record.Snapshot, b.meter.stats, nil
 }
 
-// KnownFiles returns the files with which the next backup compares its directory.
+// KnownFiles returns the files with which the next backup with StoreLater compares its directory.
 func (r *Repository) KnownFiles(ctx context.Context) ([]tree.File, error) {
 	index, err := r.loadIndex(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b := &backup{Repository: r, index: index, chunks: map[place]*chunkID{}}
+	b := &backup{Repository: r, index: index, chunks: map[place]*chunkID{}, blocks: newBlockHashes()}
 	return b.loadParent(ctx)
 }
 
@@ -84,7 +86,9 @@ type backup struct {
 	splitter *splitter
 	chunks   map[place]*chunkID
 	record   record
-	blocks   *blockHashes // nil unless the snapshot is a base
+	blocks   *blockHashes // nil unless the snapshot is a base, or is stored later
+	// patched has the chunks of the files that the capture compares block by block.
+	patched map[string][]tree.Extent
 }
 
 // place identifies an extent of a file by path and position. The extent's hash alone is not enough, because
@@ -100,19 +104,23 @@ func (b *backup) run(ctx context.Context, dir string, o BackupOptions) (err erro
 		return err
 	}
 	b.meter.stats.Warnings = b.warnings(b.index)
+	if o.StoreLater && o.Pause != nil {
+		b.blocks = newBlockHashes()
+	}
 	known, err := b.loadParent(ctx)
 	if err != nil {
 		return err
 	}
 	if o.isBase {
 		b.record.ID = newBaseID(b.options.History.Name())
-		b.blocks = &blockHashes{of: map[place][]tree.Extent{}}
+		b.blocks = newBlockHashes()
 		forgetRecentFiles(known, time.Now())
 	}
 	u := b.newUploader(ctx, &b.meter)
 	b.splitter = newSplitter(b.index, u)
 	pause, err := b.capture(u.ctx, dir, tree.Options{
 		Known:           known,
+		Hashes:          o.Hashes,
 		Store:           b.storeFile,
 		Pause:           o.Pause,
 		Gather:          o.Gather,
@@ -157,6 +165,9 @@ func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
 		return nil, err
 	}
 	b.meter.stats.Total = parent.Bytes
+	if b.blocks != nil {
+		b.loadBlocks(ctx, parent, m)
+	}
 	for p, id := range m.fileExtents {
 		if b.index.usable(id) {
 			b.chunks[place{p.file.Path, *p.extent}] = &id
@@ -166,6 +177,9 @@ func (b *backup) loadParent(ctx context.Context) ([]tree.File, error) {
 	}
 	for i := range m.files {
 		m.files[i].Extents = slices.DeleteFunc(m.files[i].Extents, func(e tree.Extent) bool { return e.Length == 0 })
+	}
+	if b.blocks != nil {
+		b.useBlocks(m)
 	}
 	return m.files, nil
 }
@@ -188,8 +202,11 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 	b.meter.stats.Skipped = captured.Warnings
 	b.meter.mu.Unlock()
 	m := manifest{files: captured.Files}
-	for _, f := range m.files {
-		for _, e := range f.Extents {
+	for i, f := range m.files {
+		if chunks, isPatched := b.patched[f.Path]; isPatched && len(f.Extents) > 0 {
+			m.files[i].Extents = chunks
+		}
+		for _, e := range m.files[i].Extents {
 			m.chunks = append(m.chunks, *b.chunks[place{f.Path, e}])
 			b.record.Bytes += e.Length
 		}
@@ -202,20 +219,30 @@ func (b *backup) capture(ctx context.Context, dir string, o tree.Options) (time.
 	return captured.Pause, err
 }
 
-func (b *backup) storeFile(_ context.Context, c *tree.Content) (extents []tree.Extent, _ error) {
+func (b *backup) storeFile(ctx context.Context, c *tree.Content) (extents []tree.Extent, _ error) {
+	if _, isPatched := b.patched[c.Path]; isPatched {
+		return b.storePatched(ctx, c)
+	}
 	for i, r := range c.Changed {
-		offset := r.Offset
-		err := b.splitter.split(c.Open(i), r.Length, func(chunk []byte) *chunkID {
-			e := tree.Extent{Range: tree.Range{Offset: offset, Length: int64(len(chunk))}, Hash: tree.Sum(chunk)}
-			id := new(chunkID)
-			extents, offset, b.chunks[place{c.Path, e}] = append(extents, e), e.End(), id
-			b.blocks.add(c, e, chunk)
-			b.meter.add(len(chunk), 0)
-			return id
-		})
+		chunks, err := b.storeRange(c, c.Open(i), r)
 		if err != nil {
 			return nil, err
 		}
+		extents = append(extents, chunks...)
 	}
 	return extents, nil
+}
+
+// storeRange stores a range of a file, and returns the extents of its chunks.
+func (b *backup) storeRange(c *tree.Content, in io.Reader, r tree.Range) (extents []tree.Extent, _ error) {
+	offset := r.Offset
+	err := b.splitter.split(in, r.Length, func(chunk []byte) *chunkID {
+		e := tree.Extent{Range: tree.Range{Offset: offset, Length: int64(len(chunk))}, Hash: tree.Sum(chunk)}
+		id := new(chunkID)
+		extents, offset, b.chunks[place{c.Path, e}] = append(extents, e), e.End(), id
+		b.blocks.add(c, e, chunk)
+		b.meter.add(len(chunk), 0)
+		return id
+	})
+	return extents, err
 }

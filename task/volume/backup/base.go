@@ -115,11 +115,13 @@ const (
 	maxBaseBlocks = 2 << 20
 )
 
-// blockHashes collects the blocks of the chunks that a base reads.
+// blockHashes collects the blocks of the chunks that a backup reads.
 type blockHashes struct {
 	of    map[place][]tree.Extent
 	count int
 }
+
+func newBlockHashes() *blockHashes { return &blockHashes{of: map[place][]tree.Extent{}} }
 
 // forgetRecentFiles makes a capture read the known files that should get the hashes of their blocks.
 func forgetRecentFiles(known []tree.File, now time.Time) {
@@ -150,13 +152,19 @@ func (h *blockHashes) add(c *tree.Content, e tree.Extent, chunk []byte) {
 
 // encode returns a list of blocks for each extent of a manifest.
 func (h *blockHashes) encode(m manifest) (b []byte) {
+	left := maxBaseBlocks // Blocks of the parent count, too.
 	for p := range m.fileExtents {
-		b = tree.AppendExtents(b, h.of[place{p.file.Path, *p.extent}])
+		blocks := h.of[place{p.file.Path, *p.extent}]
+		left -= len(blocks)
+		if left < 0 {
+			blocks = nil
+		}
+		b = tree.AppendExtents(b, blocks)
 	}
 	return b
 }
 
-// readBlocks returns the blocks of each extent in the manifest of a base.
+// readBlocks returns the blocks of each extent in the manifest of a snapshot that has them.
 func (r *Repository) readBlocks(ctx context.Context, x *index, s record, extents int) ([][]tree.Extent, error) {
 	parts, err := r.readChunks(ctx, x, splitIDs(s.Blocks))
 	if err != nil {

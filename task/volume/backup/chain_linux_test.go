@@ -73,6 +73,18 @@ func (w *chainWriter) tryRound(changes *Repository, beforePause func()) error {
 	return segment.Commit(w.ctx)
 }
 
+// storeLater makes a backup as for a restore point.
+func (w *chainWriter) storeLater(beforePause func()) (Snapshot, Stats) {
+	o := BackupOptions{StoreLater: true, Hashes: w.hashes.Fork(), Pause: func(context.Context) (func() error, error) {
+		beforePause()
+		return func() error { return nil }, nil
+	}}
+	defer o.Hashes.Close()
+	s, stats, err := w.volume.Backup(w.ctx, w.dir, o)
+	must(w.t, err)
+	return s, stats
+}
+
 func (w *chainWriter) round() Snapshot {
 	must(w.t, w.tryRound(w.changes, func() {}))
 	return w.chain.Last()
@@ -156,6 +168,11 @@ func checkChains(t *testing.T, disk string, isTracked bool) {
 			}
 			must(t, w.tryRound(w.changes, mutate))
 			want[w.chain.Last().ID] = treetest.Describe(t, dir)
+			if rapid.Bool().Draw(t, "restore point") {
+				mutate()
+				point, _ := w.storeLater(mutate)
+				want[point.ID] = treetest.Describe(t, dir)
+			}
 		}
 		for id, files := range want {
 			must(t, os.RemoveAll(restored), os.Mkdir(restored, 0o700))
@@ -317,4 +334,21 @@ func TestStoredChainStaysReadable(t *testing.T) {
 	w.continueFrom(lines[0])
 	overwrite(t, dir+"/renamed", 0, []byte("more"))
 	restores(t, w.volume, w.round().ID, dir)
+}
+
+func TestBackupThatStoresLaterComparesBlocks(t *testing.T) {
+	w := newChainWriter(t.Context(), t, newMemory(), t.TempDir())
+	const size = 6 << 20
+	write(t, w.dir, "table", treetest.Bytes(1, size))
+	w.storeLater(func() {})
+	for _, offset := range []int64{100, 3 << 20, size - 1} {
+		overwrite(t, filepath.Join(w.dir, "table"), offset, []byte("row"))
+		s, stats := w.storeLater(func() {})
+		restores(t, w.volume, s.ID, w.dir)
+		known, err := w.volume.KnownFiles(t.Context())
+		must(t, err)
+		if blocks := len(known[1].Extents); blocks < size/blockSize || stats.Processed > 2*maxChunk {
+			t.Errorf("after a write at %d, %d bytes were stored, and the next backup compares %d blocks", offset, stats.Processed, blocks)
+		}
+	}
 }

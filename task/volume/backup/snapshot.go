@@ -41,7 +41,7 @@ type Snapshot struct {
 type record struct {
 	Snapshot
 	Manifest []byte // the IDs of the manifest's chunks
-	// Blocks has the IDs of the chunks with the hashes of a base's blocks.
+	// Blocks has the IDs of the chunks with the hashes of small blocks. Only bases and restore points have them.
 	Blocks []byte `json:",omitempty"`
 }
 

@@ -64,8 +64,25 @@ func NewHashCache(w *writes.Watcher) *HashCache {
 	return &HashCache{watcher: w, files: map[uint64]*cachedFile{}, inodes: map[string]uint64{}}
 }
 
+// Fork returns a cache that starts with the same hashes, for a capture that runs beside those of h. No capture may be using h.
+// The result must be closed, and reads whole files once the watcher is closed. It is nil if h is nil.
+func (h *HashCache) Fork() *HashCache {
+	if h == nil {
+		return nil
+	}
+	fork := NewHashCache(h.watcher)
+	for inode, f := range h.files {
+		fork.files[inode] = &cachedFile{writes: f.writes.Fork(), last: new(*f.last)}
+	}
+	return fork
+}
+
 // Close stops watching the files.
-func (h *HashCache) Close() { h.keepOnly(nil) }
+func (h *HashCache) Close() {
+	if h != nil {
+		h.keepOnly(nil)
+	}
+}
 
 // beginPass catches up with the writes, and forgets the files that no longer exist.
 func (h *HashCache) beginPass(found []File) {

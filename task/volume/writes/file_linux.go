@@ -2,6 +2,7 @@ package writes
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"golang.org/x/sys/unix"
@@ -52,6 +53,17 @@ func (w *Watcher) Watch(id FileID) *File {
 	f := &File{ID: id, watcher: w, written: blockSet{}, zeroing: blockSet{}}
 	w.files[id.Inode] = append(w.files[id.Inode], f)
 	return f
+}
+
+// Fork returns another reader of the file, whose next Take returns the same ranges.
+func (f *File) Fork() *File {
+	w := f.watcher
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	fork := *f
+	fork.written, fork.zeroing = maps.Clone(f.written), maps.Clone(f.zeroing)
+	w.files[f.ID.Inode] = append(w.files[f.ID.Inode], &fork)
+	return &fork
 }
 
 // Close stops collecting writes.
