@@ -27,7 +27,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// s3 is a backup target in an S3 bucket. It needs only four kinds of requests, so it uses just the AWS
+// s3 is a backup target in an S3 bucket. It needs only five kinds of requests, so it uses just the AWS
 // request signer. A full client (minio-go) added 1.5 MB to the binary and 380 KB of allocations to the start
 // of every command.
 type s3 struct {
@@ -89,9 +89,9 @@ func (s *s3) do(ctx context.Context, method, key string, query url.Values, heade
 	if len(body) > 0 {
 		req.Body, req.ContentLength = io.NopCloser(limited{ctx, bytes.NewReader(body)}), int64(len(body))
 	}
-	if method == http.MethodPut {
-		// Buckets with Object Lock refuse uploads without a checksum, even empty uploads. More providers
-		// support Content-MD5 than the newer x-amz-checksum headers.
+	if method == http.MethodPut || method == http.MethodPost {
+		// DeleteObjects requires a checksum, and buckets with Object Lock refuse uploads without one, even empty
+		// uploads. More providers support Content-MD5 than the newer x-amz-checksum headers.
 		digest := md5.Sum(body)
 		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(digest[:]))
 	}
