@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -34,7 +35,8 @@ func Diagnose(
 		name += " on " + cmp.Or(node.Spec.Name, node.Description.Hostname, t.NodeID)
 	}
 	what, outcome := separateCause(t.Status, u, failure)
-	return append([]string{name + " " + what}, logExcerpt(LastOutput(ctx, docker, t, searchedLines), most, t.ID)...), outcome
+	output := LastOutput(ctx, docker, t, searchedLines)
+	return slices.Concat([]string{name + " " + what}, logExcerpt(output, most, t.ID), refusedDataHint(t, output)), outcome
 }
 
 // separateCause says what has happened to a task, and removes the same information from the text of a failure.
