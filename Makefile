@@ -147,6 +147,7 @@ test-projects: setup browser build $(COMPOSE) ## run ten Compose projects, and a
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 30m -run 'TestRealSoftware$$/(Projects|Stores)' ./internal/test/e2e
 	SHOAL_COMPOSE_BIN=$(CURDIR)/$(COMPOSE) SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestWeek$$' ./internal/test/e2e
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 40m -run 'TestPatroniExample$$' ./internal/test/e2e
+	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 20m -run 'TestPostgresUpgrade$$' ./internal/test/e2e
 
 # Without a package argument, go test prints each sequence's result at once.
 compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Compose (SEEDS=1-100 PARALLEL=12; as root)

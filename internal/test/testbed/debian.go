@@ -55,7 +55,7 @@ func MakeDebian(ctx context.Context) (Debian, error) {
 	return unpack(ctx, serversScript, debianPackages)
 }
 
-func unpack(ctx context.Context, finish string, packages []string) (Debian, error) {
+func unpack(ctx context.Context, finish string, packages []string, env ...string) (Debian, error) {
 	if _, err := exec.LookPath("apt-get"); err != nil {
 		return Debian{}, errors.New("real software comes from Debian's packages, and this machine has no apt-get")
 	}
@@ -73,7 +73,7 @@ func unpack(ctx context.Context, finish string, packages []string) (Debian, erro
 		return Debian{}, err
 	}
 	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-c", debianScript, "debian", d.dir, finish}, packages...)...)
-	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C")
+	cmd.Env = slices.Concat(os.Environ(), env, []string{"DEBIAN_FRONTEND=noninteractive", "LC_ALL=C"})
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return Debian{}, fmt.Errorf("unpack %s: %w\n%s", strings.Join(packages, " "), err, out)
 	}

@@ -8,7 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
+
+	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
 // cached returns a directory in the user's cache that script has filled. The script runs only if the directory
@@ -23,7 +24,7 @@ func cached(ctx context.Context, name, script string, args ...string) (string, e
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
-	mirror, err := debianMirror(ctx)
+	mirror, err := testbed.DebianMirror(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -36,19 +37,6 @@ func cached(ctx context.Context, name, script string, args ...string) (string, e
 		return "", fmt.Errorf("make %s from %s: %w", name, mirror, err)
 	}
 	return dir, os.Rename(part, dir)
-}
-
-// debianMirror returns the URL from which this machine's apt gets Debian's packages.
-func debianMirror(ctx context.Context) (string, error) {
-	out, err := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").Output()
-	if err != nil {
-		return "", fmt.Errorf("ask apt for Debian's mirror: %w", err)
-	}
-	mirrors := strings.Fields(string(out))
-	if len(mirrors) == 0 {
-		return "", errors.New("apt has no package lists of a Debian mirror: use a Debian machine, and run `apt-get update`")
-	}
-	return mirrors[0], nil
 }
 
 // runScript runs a shell script. If the script fails, the error has the end of its output.
