@@ -71,5 +71,5 @@ func afterStart(ctx context.Context, cli *command.CLI, in command.Input, plan ap
 	if in.Bool("detach") {
 		return nil
 	}
-	return Follow(ctx, cli, plan.RunID, cli.Cluster().Maintenance)
+	return followChanges(ctx, cli, plan.RunID)
 }

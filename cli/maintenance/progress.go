@@ -59,7 +59,7 @@ func runStatus(ctx context.Context, cli *command.CLI, in command.Input) error {
 		return err
 	}
 	if in.Bool("wait") && status.Run != nil {
-		return Follow(ctx, cli, status.Run.ID, cli.Cluster().Maintenance)
+		return followChanges(ctx, cli, status.Run.ID)
 	}
 	if !in.Changed("format") {
 		printSummary(cli, status)
@@ -109,11 +109,29 @@ func titleOf(run *api.Maintenance) string {
 	return string(run.Kind)
 }
 
-// Follow prints the progress of a run until it ends. It outlasts the restart of the manager that getStatus asks.
+// Follow prints the progress of a run until it ends. It calls getStatus periodically, for a caller that also looks at hosts.
 func Follow(ctx context.Context, cli *command.CLI, runID string, getStatus func(context.Context) (api.MaintenanceStatus, error)) error {
+	return followWith(ctx, cli, runID, getStatus, func() { notify.Sleep(ctx, pollInterval) })
+}
+
+// followChanges is like Follow, but reads the status only when the cluster's state has changed.
+func followChanges(ctx context.Context, cli *command.CLI, runID string) error {
+	changes := cli.Cluster().Changes()
+	getStatus := func(ctx context.Context) (api.MaintenanceStatus, error) {
+		status, err := cli.Cluster().Maintenance(ctx)
+		if err != nil {
+			changes.Failed()
+		}
+		return status, err
+	}
+	return followWith(ctx, cli, runID, getStatus, func() { changes.WaitUntil(ctx, time.Now().Add(reportDelay)) })
+}
+
+// followWith outlasts the restart of the manager that getStatus asks.
+func followWith(ctx context.Context, cli *command.CLI, runID string, getStatus func(context.Context) (api.MaintenanceStatus, error), wait func()) error {
 	shown := map[string]api.MaintenanceStep{}
 	answered, timeout, hasWarned := time.Now(), managerTimeout, false
-	for ; ctx.Err() == nil; notify.Sleep(ctx, pollInterval) {
+	for ; ctx.Err() == nil; wait() {
 		limited, cancel := context.WithTimeout(ctx, requestTimeout)
 		status, err := getStatus(limited)
 		cancel()

@@ -109,6 +109,7 @@ func experiments() []experiment {
 		{"volumes", volumes},
 		{"replication", replication},
 		{"replicatedfiles", replicatedFiles},
+		{"steadypoints", steadyPoints},
 		{"points", restorePoints},
 		{"backups", backups},
 	}

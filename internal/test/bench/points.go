@@ -249,3 +249,41 @@ func reportTarget(what string, ms float64, limit time.Duration) {
 	}
 	fmt.Printf("%s: %s ms; the target of %s is %s\n", strings.ToUpper(what[:1])+what[1:], digits(ms), limit, verdict)
 }
+
+// steadyPoints measures what a restore point costs a deployment at 100 transactions a second, without and with a continuous
+// backup, which knows the changed blocks.
+func steadyPoints(ctx context.Context, l *lab) error {
+	return withMany(ctx, l, 1, 0, func(m *many) error {
+		dir, err := os.MkdirTemp("", "shoal-bench-")
+		if err != nil {
+			return err
+		}
+		defer func() { _ = os.RemoveAll(dir) }()
+		app, err := newPointApp(ctx, m, dir)
+		if err != nil {
+			return err
+		}
+		app.db.loadArgs = []string{"--rate=100"}
+		if _, err := app.timeDeployment(api.PointsAuto)(ctx); err != nil {
+			return err
+		}
+		never := &subject{name: "without a restore point", measure: app.timeDeployment(api.PointsNever)}
+		plain := &subject{name: "with a restore point", measure: app.timeDeployment(api.PointsAuto)}
+		followed := &subject{name: "with a restore point and a continuous backup", measure: plain.measure}
+		rounds := min(l.rounds, 3)
+		if err := countTurns(ctx, rounds, []*subject{never, plain}); err != nil {
+			return err
+		}
+		if err := (backupLab{app}).sh(ctx, `mkdir shoal; "$0" backup save --all --every 1d --continuous shoal`); err != nil {
+			return err
+		}
+		if err := countTurns(ctx, rounds, []*subject{followed}); err != nil {
+			return err
+		}
+		title := fmt.Sprintf("A new image beside PostgreSQL at 100 transactions a second (%d rounds)", rounds)
+		printTable(os.Stdout, title, []string{"ms for shoal up", "ms without a commit"}, []*subject{never, plain, followed})
+		reportTarget("with a continuous backup, a point adds", median(followed.column(0))-median(never.column(0)), time.Second)
+		_, err = app.db.verify(ctx)
+		return err
+	})
+}
