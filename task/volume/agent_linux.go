@@ -79,9 +79,9 @@ type Agent struct {
 	sequence transferSequence
 	replicas openReplicas
 	pausing  contextMutex // Only one job may pause containers at a time, because ending one pause would also end the other.
-	// Only one backup repository is opened at a time, because deriving its key from the passphrase takes 256
+	// Only one repository with a passphrase is opened at a time, because deriving its key from the passphrase takes 256
 	// MiB of memory for a second.
-	opening contextMutex
+	opening locks
 
 	hostPaths    singleflight.Group // the inspections of host paths that are in progress
 	measurements singleflight.Group // the measurements of directories that are in progress
@@ -103,7 +103,7 @@ type Agent struct {
 // New returns an Agent.
 func New(c Config) *Agent {
 	c.Log = c.Log.Named("volumes")
-	a := &Agent{Config: c, pausing: newContextMutex(), opening: newContextMutex(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
+	a := &Agent{Config: c, pausing: newContextMutex(), trashChanged: notify.NewChan(), usedPercent: usedPercent}
 	a.points = points{background: make(chan func(context.Context)), changed: notify.NewChan(), saves: map[*pointSave]bool{}}
 	a.spaceAt = spaceAt
 	a.asideChanged = notify.NewChan()

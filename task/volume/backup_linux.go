@@ -77,10 +77,16 @@ func enterFolder(ctx context.Context, store *target.Target, plan *api.BackupPlan
 func (a *Agent) openRepository(
 	ctx context.Context, store *target.Target, job api.VolumeJob, name string, requesters []string,
 ) (*backup.Repository, error) {
-	if err := a.opening.take(ctx); err != nil {
+	// A random key needs no memory, so a target that hangs delays only those who might create the same repository.
+	lock := ""
+	if job.Backup.RandomKey {
+		lock = job.Backup.Target.URL + " " + name
+	}
+	_, unlock, err := a.opening.take(ctx, lock, false)
+	if err != nil {
 		return nil, err
 	}
-	defer a.opening.release()
+	defer unlock()
 	saves := job.Kind == api.JobBackup || job.Kind == api.JobBackUpImage || job.Kind == api.JobSaveBase
 	options := backup.Options{
 		Volume:     name,

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/task/volume/backup"
@@ -27,6 +29,7 @@ type chains struct {
 type connectionKey struct {
 	target  api.BackupTarget
 	dataKey secret.Value
+	history string
 }
 
 // connection is an open target. Opening it for each job would triple the requests.
@@ -66,6 +69,7 @@ type chainVolume struct {
 	turn    contextMutex
 	streams *streams
 	streamVolume
+	device uint64 // of the tracked directory
 	// chain is nil until a job has opened it.
 	chain *backup.Chain
 	// isConsistent is false while the chain has only its base, which was read without a pause.
@@ -77,6 +81,15 @@ type chainVolume struct {
 	seriesOf  string // the name of the history of series
 	disturbed disturbances
 	lastWork  time.Duration
+	// longPauses has the jobs that keep exceeding the pause, by the names of their volumes.
+	longPauses map[string]longPauses
+}
+
+// longPauses counts consecutive jobs that have failed because of the limit of a pause.
+type longPauses struct {
+	count   int
+	err     error
+	retryAt time.Time
 }
 
 func (v *chainVolume) close() { v.streams.untrack(&v.streamVolume) }
@@ -86,19 +99,22 @@ func (a *Agent) follow(ctx context.Context, v *chainVolume, m *backupMember, sto
 	if m.source, err = a.backupSourceOf(ctx, m.JobVolume); err != nil {
 		return err
 	}
-	if v.Dir != m.source.dir {
+	var now unix.Stat_t
+	if err := unix.Stat(m.source.dir, &now); err != nil {
+		return fmt.Errorf("read volume %s: %w", m.Name, err)
+	}
+	if v.Dir != m.source.dir || v.device != uint64(now.Dev) {
 		a.streams.untrack(&v.streamVolume)
-		v.Dir = m.source.dir
+		v.Dir, v.device = m.source.dir, uint64(now.Dev)
 	}
 	if v.chain == nil || v.chain.Last().ID != m.From {
 		if err := a.openChain(ctx, v, m, store); err != nil {
 			return err
 		}
 	}
-	if m.source.file == "" { // The other files beside a single file may be many.
-		a.streams.track(ctx, &v.streamVolume, a.Log)
-		v.history.Baseline.Audit(auditSize)
-	}
+	v.isSingleFile = m.source.file != ""
+	a.streams.track(ctx, &v.streamVolume, a.Log)
+	v.history.Baseline.Audit(auditSize)
 	return nil
 }
 

@@ -43,7 +43,7 @@ type changeMember struct {
 func (a *Agent) saveChanges(ctx context.Context, job api.VolumeJob) (r api.JobResult, err error) {
 	ctx = target.WithLimit(ctx, int64(job.Limit))
 	c := &changeJob{agent: a, job: job}
-	key := connectionKey{target: job.Backup.Target, dataKey: job.Backup.Passphrase}
+	key := connectionKey{target: job.Backup.Target, dataKey: job.Backup.Passphrase, history: job.History}
 	conn, release := a.chains.connections.acquire(key, func() *connection { return new(connection) })
 	defer func() {
 		if errors.Is(err, backup.ErrWrite) {
@@ -60,7 +60,7 @@ func (a *Agent) saveChanges(ctx context.Context, job api.VolumeJob) (r api.JobRe
 	byName := func(a, b *backupMember) int { return strings.Compare(a.Name, b.Name) }
 	for _, m := range slices.SortedFunc(slices.Values(members), byName) {
 		state, release := a.chains.volumes.acquire(chainKey{dataKey: key.dataKey, volume: m.Name}, func() *chainVolume {
-			return &chainVolume{turn: newContextMutex(), streams: &a.streams}
+			return &chainVolume{turn: newContextMutex(), streams: &a.streams, longPauses: map[string]longPauses{}}
 		})
 		defer func() { release(streamExpiry + c.interval) }()
 		if err := state.turn.take(ctx); err != nil {
@@ -72,7 +72,7 @@ func (a *Agent) saveChanges(ctx context.Context, job api.VolumeJob) (r api.JobRe
 		}
 		c.members = append(c.members, changeMember{backupMember: m, state: state})
 	}
-	if err := c.run(ctx, conn.changes); err != nil {
+	if err := c.runUnlessHopeless(ctx, conn.changes); err != nil {
 		return r, withTargetFull(err)
 	}
 	return c.result(), nil
@@ -82,6 +82,26 @@ func withTargetFull(err error) error {
 	if backup.MayBeFull(err) {
 		return api.WithCode(err, api.ReasonTargetFull)
 	}
+	return err
+}
+
+// runUnlessHopeless rests after jobs that keep exceeding the pause. Each of them has read and uploaded all changes in vain.
+func (c *changeJob) runUnlessHopeless(ctx context.Context, changes *backup.Repository) error {
+	failures, key := c.members[0].state.longPauses, strings.Join(namesOf(c.job), "/")
+	before, start := failures[key], time.Now()
+	if start.Before(before.retryAt) {
+		return before.err
+	}
+	err := c.run(ctx, changes)
+	if !errors.Is(err, errLongPause) {
+		delete(failures, key)
+		return err
+	}
+	next := longPauses{count: before.count + 1, err: err}
+	if next.count >= maxLongPauses {
+		next.retryAt = time.Now().Add(min(time.Since(start)*checkRatio, fallbackRetryMax))
+	}
+	failures[key] = next
 	return err
 }
 
@@ -117,7 +137,6 @@ func (c *changeJob) isIdle(ctx context.Context) (bool, error) {
 			return false, nil
 		}
 		if isSame, err := tree.Unchanged(ctx, m.source.dir, m.options()); err != nil {
-			m.state.close() // The directory may be on another file system now.
 			return false, fmt.Errorf("read volume %s: %w", m.Name, err)
 		} else if !isSame {
 			return false, nil

@@ -126,3 +126,28 @@ func TestIdleNodeNoticesAChangeDuringAJointPause(t *testing.T) {
 		}
 	}
 }
+
+func TestSingleFileIsIdleWhileItsNeighborsChange(t *testing.T) {
+	p := newFollowedPair(t)
+	dir := t.TempDir()
+	file := api.JobVolume{Name: "file", HostPath: filepath.Join(dir, "app.db")}
+	job := api.VolumeJob{Kind: api.JobSaveBase, Backup: &p.plan, ClusterID: "one", Pause: true}
+	save := func(name, text string) string {
+		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		job.Volumes = []api.JobVolume{file}
+		r, err := p.agent.Run(t.Context(), job, new(atomic.Uint64))
+		must(t, err)
+		job.Kind, file.From = api.JobSaveChanges, r.Snapshots[0].ID
+		return file.From
+	}
+	save("app.db", "first")
+	second := save("app.db", "second")
+	if id := save("other", "text"); id != second {
+		t.Errorf("another file has caused the segment %s", id)
+	}
+	_, err := run(t, p.agent, api.VolumeJob{Kind: api.JobRestore, Backup: &p.plan, Source: "file", Snapshot: save("app.db", "third")}, "copy")
+	must(t, err)
+	if text, err := os.ReadFile(filepath.Join(p.engine.data(restorePrefix+"copy"), dataDir, "app.db")); string(text) != "third" {
+		t.Errorf("restored %q, %v", text, err)
+	}
+}

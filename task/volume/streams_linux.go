@@ -99,6 +99,8 @@ type streamVolume struct {
 	// untracked is the reason why there is no watcher. unlisted is the reason why the kernel does not report the changed files.
 	untracked, unlisted error
 	retryAt             time.Time
+	// isSingleFile is set if only one file of the directory is read, so that its other files need no tracking.
+	isSingleFile bool
 }
 
 // streamSource is what a last round must know about a stream, because it cannot ask the engine or wait for the leader.
@@ -221,7 +223,9 @@ func (ss *streams) track(ctx context.Context, v *streamVolume, log *zap.Logger) 
 		return
 	}
 	hasFailedBefore := cmp.Or(v.unlisted, v.untracked) != nil
-	v.unlisted = v.history.Baseline.Track(&ss.events, v.Dir)
+	if !v.isSingleFile {
+		v.unlisted = v.history.Baseline.Track(&ss.events, v.Dir)
+	}
 	if v.watcher == nil {
 		v.watcher, v.untracked = ss.watchers.Acquire(ctx, v.Dir)
 		if v.untracked == nil {

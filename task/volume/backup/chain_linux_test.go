@@ -7,12 +7,14 @@ import (
 	"flag"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
 	"github.com/shoal-cluster/shoal/internal/test/testenv"
@@ -351,4 +353,25 @@ func TestBackupThatStoresLaterComparesBlocks(t *testing.T) {
 			t.Errorf("after a write at %d, %d bytes were stored, and the next backup compares %d blocks", offset, stats.Processed, blocks)
 		}
 	}
+}
+
+func TestChangesAreFoundAfterTheDiskWasMountedAgain(t *testing.T) {
+	testenv.Need(t, testenv.Programs("findmnt"))
+	disk := treetest.Ext4(t)
+	device, err := exec.Command("findmnt", "--noheadings", "--output", "SOURCE", disk).Output()
+	must(t, err)
+	// An open loop device outlasts its mount.
+	loop, err := os.Open(strings.TrimSpace(string(device)))
+	must(t, err)
+	defer func() { must(t, loop.Close()) }()
+
+	w := newChainWriter(t.Context(), t, newMemory(), filepath.Join(disk, "data"))
+	write(t, w.dir, "first", []byte("data"))
+	must(t, w.baseline.Track(new(fsevents.Pool), w.dir))
+	defer w.baseline.Untrack()
+	w.continueFrom(w.saveBase())
+	w.round()
+	must(t, unix.Unmount(disk, 0), unix.Mount(loop.Name(), disk, "ext4", 0, ""))
+	write(t, w.dir, "second", []byte("data"))
+	restores(t, w.volume, w.round().ID, w.dir)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"path"
 	"strconv"
 	"strings"
@@ -68,6 +69,20 @@ type frame struct {
 	Offset, Length uint32
 }
 
+// maxSegments is far more than a chain gets. Any node can write a segment, and the leader reads it.
+const maxSegments = 1 << 20
+
+func (l link) checkSegments() error {
+	left := uint64(maxSegments)
+	for _, r := range l.Segments {
+		if !isSegmentID(r.Series) || len(r.Series) > 4*nameSize || r.Last < r.First || r.Last-r.First >= left || r.Last == math.MaxUint64 {
+			return fmt.Errorf("invalid segments %d to %d", r.First, r.Last)
+		}
+		left -= r.Last - r.First + 1
+	}
+	return nil
+}
+
 func (l link) segmentIDs() (ids []string) {
 	for _, r := range l.Segments {
 		for n := r.First; n <= r.Last; n++ {
@@ -116,7 +131,7 @@ func (r *Repository) readSegment(ctx context.Context, id string) (parts []part, 
 		p := part{dataStart: dataStart}
 		description := d.String("a description's length", maxIndex)
 		p.edits = []byte(d.String("the length of the edits", maxIndex))
-		err = errors.Join(d.Err, json.Unmarshal([]byte(description), &p.link))
+		err = errors.Join(d.Err, json.Unmarshal([]byte(description), &p.link), p.checkSegments())
 		parts = append(parts, p)
 	}
 	if err != nil {

@@ -1,10 +1,12 @@
 package fsevents
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,20 +59,39 @@ func openQueue(dir string) (*queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	mark := func(at int, path string) error {
-		return unix.FanotifyMark(fd, unix.FAN_MARK_ADD|unix.FAN_MARK_FILESYSTEM, allEvents, at, path)
-	}
-	err = mark(unix.AT_FDCWD, dir)
-	if errors.Is(err, unix.EXDEV) {
-		err = withTopSubvolume(dir, func(top int) error { return mark(top, ".") })
-	}
-	if err != nil {
+	if err := addMark(fd, dir); err != nil {
 		closeFD(fd)
-		return nil, fmt.Errorf("watch the file system with fanotify: %w", err)
+		return nil, err
 	}
 	q := &queue{fd: fd, buffer: make([]byte, 256<<10)}
 	q.reader.Go(q.read)
 	return q, nil
+}
+
+func addMark(fd int, dir string) error {
+	mark := func(at int, path string) error {
+		return unix.FanotifyMark(fd, unix.FAN_MARK_ADD|unix.FAN_MARK_FILESYSTEM, allEvents, at, path)
+	}
+	err := mark(unix.AT_FDCWD, dir)
+	if errors.Is(err, unix.EXDEV) {
+		err = withTopSubvolume(dir, func(top int) error { return mark(top, ".") })
+	}
+	if err != nil {
+		return fmt.Errorf("watch the file system with fanotify: %w", err)
+	}
+	return nil
+}
+
+// renewMark marks the file system of dir again if it was unmounted meanwhile, which removes the mark without an event.
+func (q *queue) renewMark(dir string) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	marks, err := os.ReadFile("/proc/self/fdinfo/" + strconv.Itoa(q.fd))
+	if err != nil || bytes.Contains(marks, []byte("fanotify sdev:")) {
+		return err
+	}
+	q.publish(event{mask: unix.FAN_Q_OVERFLOW})
+	return addMark(q.fd, dir)
 }
 
 func (q *queue) close() {

@@ -124,6 +124,9 @@ func (s *Subscription) Close() {
 	}
 }
 
+// Confirm makes sure that events still arrive from the file system of dir. If they did not, the next Take reports them as lost.
+func (s *Subscription) Confirm(dir string) error { return s.queue.renewMark(dir) }
+
 // Take returns the events of all system calls that have returned since the last call.
 func (s *Subscription) Take() Events {
 	s.queue.mu.Lock()

@@ -58,6 +58,9 @@ func (t *tracker) beginCapture(d *Dir) error {
 	if uint64(st.Dev) != t.device {
 		return d.fail("track", Root, errors.New("the directory is on another file system now"))
 	}
+	if err := t.events.Confirm(d.path); err != nil {
+		return d.fail("track", Root, err)
+	}
 	// The event of a close comes just before the file loses its writer, so a few files are checked again at random.
 	left := rechecks
 	for path := range t.writable {

@@ -39,8 +39,13 @@ func Unchanged(ctx context.Context, dir string, o Options) (bool, error) {
 		return false, err
 	}
 	c.collect()
-	if !slices.EqualFunc(c.files, c.Known, func(a, b File) bool { return a.Equal(&b.Entry) }) {
+	// The directory of a single file changes with its other files.
+	isSame := func(a, b File) bool { return a.Equal(&b.Entry) || o.File != "" && a.Path == Root }
+	if !slices.EqualFunc(c.files, c.Known, isSame) {
 		return false, nil
+	}
+	if o.File != "" {
+		c.files[0] = c.Known[0] // The baseline must keep the directory as it is stored.
 	}
 	o.Baseline.Advance(Snapshot{Files: c.files, Replaced: c.Known})
 	return true, nil
