@@ -16,15 +16,14 @@ import (
 // TestConsole checks that requests for the web console's domain go to the daemon, even if a service has a
 // route for that domain, and that the console is served only over HTTPS.
 func TestConsole(t *testing.T) {
-	e := newEdge(t, route.Route{Secure: true, Plain: true})
 	dir, err := openDirectory(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(dir.close)
+	e := newEdgeWith(t, func(h *handler) { h.daemon = toDaemon(dir) }, route.Route{Secure: true, Plain: true})
 	host := "web.test" // The service also has a route for this domain.
 	e.console.Store(&host)
-	e.daemon = toDaemon(dir)
 	ask := func(secure bool) *httptest.ResponseRecorder {
 		r := httptest.NewRequestWithContext(withClient(t.Context(), newClient("192.0.2.7:1234", secure, "443")), http.MethodGet, "https://Web.test/a%2Fb?c", nil)
 		r.Header.Set("X-Real-Ip", "127.0.0.1")
@@ -56,15 +55,15 @@ func TestConsole(t *testing.T) {
 // TestOwnResponsesDoNotAwaitBodies checks that a client that never sends its request body still gets the
 // reverse proxy's own response, and is then disconnected.
 func TestOwnResponsesDoNotAwaitBodies(t *testing.T) {
-	e := newEdge(t, route.Route{Secure: true, Plain: true})
 	dir, err := openDirectory(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(dir.close)
+	challenge := func(*http.Request, string, string) string { return "proof" }
+	e := newEdgeWith(t, func(h *handler) { h.challenge = challenge }, route.Route{Secure: true, Plain: true})
 	host := "console.test"
 	e.console.Store(&host)
-	e.challenge = func(*http.Request, string, string) string { return "proof" }
 	for name, c := range map[string]struct {
 		server       *http.Server
 		path, status string

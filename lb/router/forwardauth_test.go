@@ -113,11 +113,8 @@ func TestForwardAuthOutside(t *testing.T) {
 
 // edgeWithLocalAuth returns a proxy that may ask an authentication server on the loopback interface.
 func edgeWithLocalAuth(t *testing.T, a *route.ForwardAuth, task string) *edge {
-	e := newEdge(t, route.Route{}, task)
-	table := e.tables.now.Load()
-	table.byKey[targetKey{"id-web", "web", 0}].steps = []step{forwardAuth(a, newOutside(a, func(netip.Addr) bool { return true }))}
-	e.tables.now.Store(table) // This publishes the change to the proxy's goroutines.
-	return e
+	steps := []step{forwardAuth(a, newOutside(a, func(netip.Addr) bool { return true }))}
+	return newEdgeWith(t, func(h *handler) { h.tables.now.Load().byKey[targetKey{"id-web", "web", 0}].steps = steps }, route.Route{}, task)
 }
 
 // TestForwardAuthOptions tests Traefik's forward-auth options that change the request to the authentication

@@ -53,6 +53,13 @@ type edge struct {
 
 func newEdge(t testing.TB, r route.Route, tasks ...string) *edge {
 	t.Helper()
+	return newEdgeWith(t, func(*handler) {}, r, tasks...)
+}
+
+// newEdgeWith calls configure before the proxy starts. A test must not assign to the handler's fields later. Sending a request
+// does not order such a write before the proxy's reads, because the race detector cannot see the system calls of quickConn.
+func newEdgeWith(t testing.TB, configure func(*handler), r route.Route, tasks ...string) *edge {
+	t.Helper()
 	r.Service, r.Name = "id-web", "web"
 	if r.Scheme == "" {
 		r.Scheme = route.HTTP
@@ -76,6 +83,7 @@ func newEdge(t testing.TB, r route.Route, tasks ...string) *edge {
 		},
 	}
 	e.set(t, tasks...)
+	configure(e.handler)
 	e.addr = e.serve(t, newFrontend(e.handler, e.handler.succeeded, newConnections(maxConnections())))
 	e.client = clientTo(t, e.addr, nil)
 	return e

@@ -130,8 +130,7 @@ func TestHoldTime(t *testing.T) {
 }
 
 func TestHeldRequestsAreLimited(t *testing.T) {
-	e := newEdge(t, route.Route{})
-	e.held.limit = 2 * heldShare
+	e := newEdgeWith(t, func(h *handler) { h.held.limit = 2 * heldShare }, route.Route{})
 	e.recovering(t, api.RecoveryStarting)
 	first, second := e.post(t.Context(), 0), e.post(t.Context(), 0)
 	e.awaitHeld(t, 2)

@@ -37,12 +37,8 @@ func newLoginEdge(t *testing.T, login *route.Login, app http.HandlerFunc) *login
 }
 
 func newLoginEdgeFor(t *testing.T, r route.Route, app http.HandlerFunc) *loginEdge {
-	e := &loginEdge{edge: newEdge(t, r, task(t, app))}
-	e.key = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	e.console.Store(new("ops.test"))
-	e.proxies.set([]netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")})
-	e.setStamps("stamp")
-	e.sessions.ask = func(_ context.Context, _ net.Addr, q appsession.Request) (appsession.Answer, error) {
+	e := &loginEdge{key: ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))}
+	ask := func(_ context.Context, _ net.Addr, q appsession.Request) (appsession.Answer, error) {
 		switch {
 		case e.isWithoutAny.Load():
 			return appsession.Answer{}, errors.New("no manager")
@@ -51,6 +47,10 @@ func newLoginEdgeFor(t *testing.T, r route.Route, app http.HandlerFunc) *loginEd
 		}
 		return appsession.Answer{Refusal: "refused", IsForbidden: q.Token.Reveal() == "reader"}, nil
 	}
+	e.edge = newEdgeWith(t, func(h *handler) { h.sessions.ask = ask }, r, task(t, app))
+	e.console.Store(new("ops.test"))
+	e.proxies.set([]netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")})
+	e.setStamps("stamp")
 	return e
 }
 

@@ -29,8 +29,7 @@ func TestPreviewsAreNotIndexed(t *testing.T) {
 		},
 		"removed by a label": {labels: map[string]string{removes: ""}, isPreview: true, status: http.StatusOK, want: []string{"noindex"}},
 	} {
-		e := newEdge(t, route.Route{})
-		e.tables.compile = compileRoutes()
+		e := newEdgeWith(t, func(h *handler) { h.tables.compile = compileRoutes() }, route.Route{})
 		s := serviceOf(t, site)
 		s.IsPreview, s.Backends[0].Port = tt.isPreview, port
 		s.Labels = map[string]string{"shoal.http": "traefik", "traefik.http.routers.web.rule": "Host(`web.test`)", "traefik.http.routers.web.entrypoints": "web"}

@@ -22,8 +22,7 @@ const browser = "Accept: text/html,*/*"
 
 // newSite returns a proxy whose route comes from labels, each of the form NAME=VALUE without the prefix "shoal.http.".
 func newSite(t *testing.T, app http.HandlerFunc, labels ...string) *edge {
-	e := newEdge(t, route.Route{})
-	e.tables.compile = compileRoutes()
+	e := newEdgeWith(t, func(h *handler) { h.tables.compile = compileRoutes() }, route.Route{})
 	s := serviceOf(t, task(t, app))
 	s.Labels = map[string]string{"shoal.http": "web.test", "shoal.http.tls": "off"}
 	for _, label := range labels {
