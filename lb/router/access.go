@@ -3,11 +3,13 @@ package router
 import (
 	"errors"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 )
 
 const (
@@ -25,37 +27,44 @@ const (
 
 // accessLog writes the access logs of all services in the background, so that requests never wait for the disk.
 type accessLog struct {
-	dir   string
-	queue chan *logged
-}
+	dir     string
+	arrived notify.Chan // It is notified when the queue gets its first entry.
 
-// logged is a log entry on its way to the disk. It is allocated when its request arrives.
-type logged struct {
-	Entry
-	id requestID
-}
-
-// newLogged gives a request its ID, and returns its future log entry.
-func newLogged(r *http.Request) *logged {
-	l := new(logged)
-	l.ID = l.id.assign(r.Header)
-	return l
+	mu    sync.Mutex
+	queue []Entry
 }
 
 func newAccessLog(dir string) *accessLog {
-	return &accessLog{dir: filepath.Join(dir, accessDir), queue: make(chan *logged, accessQueue)}
+	return &accessLog{dir: filepath.Join(dir, accessDir), arrived: notify.NewChan()}
 }
 
 func (l *accessLog) add(x *exchange, took time.Duration) {
-	x.entry.Entry = Entry{
-		ID: x.entry.ID, Service: x.target.Service,
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch len(l.queue) {
+	case accessQueue:
+		return
+	case 0:
+		l.arrived.Notify()
+	}
+	l.queue = append(l.queue, Entry{
+		ID: x.id.String(), Service: x.target.Service,
 		Time: x.start, Client: x.client.text, User: x.user, Method: x.r.Method, Host: x.r.Host, Path: x.uri, Protocol: x.r.Proto,
 		Status: x.status, Bytes: x.bytes, Seconds: took.Seconds(), Task: x.task, Route: x.target.Name, Referer: x.referer, UserAgent: x.agent, Problem: x.problem,
+	})
+}
+
+// take returns the queued entries, and reuses the memory of spare for further entries. An idle log keeps no memory.
+func (l *accessLog) take(spare []Entry) []Entry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.queue) == 0 {
+		l.queue = nil
+		return nil
 	}
-	select {
-	case l.queue <- x.entry:
-	default:
-	}
+	entries := l.queue
+	l.queue = spare[:0]
+	return entries
 }
 
 // run writes log entries until done is closed, and then writes the remaining entries.
@@ -66,22 +75,27 @@ func (l *accessLog) run(done <-chan struct{}, complain func(string, ...any)) {
 		complain("create the directory of access logs: %v", err)
 	}
 	lines, failed := map[string][]byte{}, false
+	var entries []Entry
 	for ended := false; !ended; {
 		select {
 		case <-done:
 			ended = true
 		case <-sweep.C:
 			l.sweep()
-		case first := <-l.queue:
-			lines[first.Service] = append(first.appendJSON(lines[first.Service]), '\n')
+		case <-l.arrived:
 			select { // Collect further entries, so that they share a write.
 			case <-done:
 			case <-time.After(accessEvery):
 			}
 		}
-		for n := len(l.queue); n > 0; n-- {
-			e := <-l.queue
+		entries = l.take(entries)
+		for i := range entries {
+			e := &entries[i]
 			lines[e.Service] = append(e.appendJSON(lines[e.Service]), '\n')
+		}
+		clear(entries)
+		if len(entries) > 0 {
+			l.arrived.Notify() // If no further entry arrives, the next round frees the buffers.
 		}
 		for service, b := range lines {
 			if len(b) == 0 {

@@ -85,6 +85,19 @@ func TestAccessLog(t *testing.T) {
 	<-ended
 }
 
+func TestAccessLogDropsEntriesWhileItsQueueIsFull(t *testing.T) {
+	i := newIdentify(t)
+	i.run()
+	for _, added := range []int{accessQueue + 1, 1} {
+		for range added {
+			i.log.add(&i.x, time.Millisecond)
+		}
+		if got, want := len(i.log.take(nil)), min(added, accessQueue); got != want {
+			t.Errorf("the queue has %d of %d entries, want %d", got, added, want)
+		}
+	}
+}
+
 // FuzzEntry checks that an access log entry stays on one line and decodes to the same values, whatever clients send.
 func FuzzEntry(f *testing.F) {
 	f.Add("a\n\"\\\x00\x1b[31m\xff\u2028")

@@ -21,29 +21,29 @@ type client struct {
 	secure bool
 	conn   *conn // It is set only if http.Server serves the connection.
 	// These header values are shared between requests and must not be modified.
-	ip, proto, port []string
+	ip, proto, port [1]string
 	hosts           atomic.Pointer[hostHeaders]
 }
 
 // hostHeaders caches the forwarding headers for the host that the client requested last.
 type hostHeaders struct {
 	host                 string
-	forwarded, xforwards []string
+	forwarded, xforwards [1]string
 }
 
 type clientKey struct{}
 
 func newClient(from string, secure bool, port string) *client {
-	c := &client{from: from, secure: secure, text: from, proto: []string{"http"}, port: []string{port}}
+	c := &client{from: from, secure: secure, text: from, proto: [1]string{"http"}, port: [1]string{port}}
 	if at, err := netip.ParseAddrPort(from); err == nil {
 		c.addr = at.Addr().Unmap().WithZone("")
 		c.text = c.addr.String()
 	}
 	if secure {
-		c.proto = []string{"https"}
+		c.proto[0] = "https"
 	}
 	c.site = siteOf(c.addr, c.text)
-	c.ip = []string{c.text}
+	c.ip[0] = c.text
 	return c
 }
 
@@ -71,6 +71,9 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 }
 
 func clientOf(r *http.Request) *client {
+	if conn, ok := r.Context().(*connContext); ok {
+		return conn.client
+	}
 	switch c := r.Context().Value(clientKey{}).(type) {
 	case *client:
 		return c
@@ -96,11 +99,11 @@ func (c *client) forHost(host string) *hostHeaders {
 	if c.addr.Is6() {
 		who = `"[` + who + `]"`
 	}
-	h := &hostHeaders{host: host, xforwards: []string{host}}
+	h := &hostHeaders{host: host, xforwards: [1]string{host}}
 	// Escape quotes and backslashes, which are not valid in a host. Otherwise a client could inject fields
 	// into the Forwarded header.
 	quoted := quoteEscaper.Replace(host)
-	h.forwarded = []string{"for=" + who + `;host="` + quoted + `";proto=` + c.proto[0]}
+	h.forwarded[0] = "for=" + who + `;host="` + quoted + `";proto=` + c.proto[0]
 	c.hosts.Store(h)
 	return h
 }
@@ -144,8 +147,8 @@ func (c *client) forwarded(r *http.Request) (upgrade string) {
 		h["Connection"], h["Upgrade"] = []string{"Upgrade"}, []string{upgrade}
 	}
 	of := c.forHost(r.Host)
-	h["X-Forwarded-For"], h["X-Real-Ip"], h["X-Forwarded-Proto"], h["X-Forwarded-Port"] = c.ip, c.ip, c.proto, c.port
-	h["X-Forwarded-Host"], h["Forwarded"] = of.xforwards, of.forwarded
+	h["X-Forwarded-For"], h["X-Real-Ip"], h["X-Forwarded-Proto"], h["X-Forwarded-Port"] = c.ip[:], c.ip[:], c.proto[:], c.port[:]
+	h["X-Forwarded-Host"], h["Forwarded"] = of.xforwards[:], of.forwarded[:]
 	return upgrade
 }
 

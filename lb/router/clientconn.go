@@ -33,9 +33,12 @@ type clientConn struct {
 	read   []byte
 	have   int  // The number of valid bytes in read.
 	posted bool // the last request was a POST
+	// deadline is the read deadline that setReadTimeout has set, or zero if it has changed since then.
+	deadline time.Time
 
-	watch   *time.Timer
-	watched chan int // Receives the number of bytes that the disconnect watcher added to read.
+	watch    *time.Timer
+	watching chan struct{} // Receives a value when the disconnect watcher has removed the read deadline.
+	watched  chan int      // Receives the number of bytes that the disconnect watcher added to read.
 }
 
 // scratch holds the buffers that a clientConn needs only during a request.
@@ -52,9 +55,9 @@ func newScratch() *scratch {
 
 func newClientConn(f *frontend, to net.Conn, secure *tls.ConnectionState) *clientConn {
 	from := to.RemoteAddr().String()
-	c := &clientConn{frontend: f, conn: to, read: make([]byte, requestSize), watched: make(chan int, 1)}
+	c := &clientConn{frontend: f, conn: to, read: make([]byte, requestSize), watching: make(chan struct{}, 1), watched: make(chan int, 1)}
 	ctx := context.WithValue(context.Background(), http.ServerContextKey, f.server) // httputil.ReverseProxy expects this value.
-	c.ctx = newConnContext(withClient(ctx, newClient(from, secure != nil, portOf(to.LocalAddr()))))
+	c.ctx = newConnContext(ctx, newClient(from, secure != nil, portOf(to.LocalAddr())))
 	c.base = (&http.Request{RemoteAddr: from, TLS: secure}).WithContext(c.ctx)
 	c.watch = time.AfterFunc(time.Hour, c.watchDisconnect)
 	c.watch.Stop()
@@ -67,7 +70,7 @@ func (c *clientConn) run() (pass bool) {
 	defer c.ctx.cancel()
 	for wait := c.server.ReadHeaderTimeout; ; wait = c.server.IdleTimeout {
 		for c.drop(0); c.have == 0; c.drop(0) {
-			_ = c.conn.SetReadDeadline(time.Now().Add(wait))
+			c.setReadTimeout(wait)
 			n, err := c.conn.Read(c.read)
 			if n == 0 && err != nil {
 				return false
@@ -81,6 +84,16 @@ func (c *clientConn) run() (pass bool) {
 		if c.ending.Load() {
 			return false
 		}
+	}
+}
+
+// setReadTimeout makes reads fail after a timeout, or up to a thousandth of it later. So a busy connection need not move
+// its timer for each request.
+func (c *clientConn) setReadTimeout(timeout time.Duration) {
+	longest := timeout + timeout/1000
+	if left := time.Until(c.deadline); left < timeout || left > longest {
+		c.deadline = time.Now().Add(longest)
+		_ = c.conn.SetReadDeadline(c.deadline)
 	}
 }
 
@@ -122,7 +135,7 @@ func (c *clientConn) request(t *scratch) (r *http.Request, size int, err error) 
 			return r, size, err
 		}
 		if first {
-			_ = c.conn.SetReadDeadline(time.Now().Add(c.server.ReadHeaderTimeout))
+			c.setReadTimeout(c.server.ReadHeaderTimeout)
 		}
 		n, err := c.conn.Read(c.read[c.have:])
 		if n == 0 && err != nil {
@@ -136,7 +149,6 @@ func (c *clientConn) request(t *scratch) (r *http.Request, size int, err error) 
 func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 	t.reply.begin(c.conn, r.Close)
 	c.conns.state(c.conn, http.StateActive)
-	_ = c.conn.SetReadDeadline(time.Time{}) // The disconnect watcher must be able to block in Read.
 	c.watch.Reset(watchAfter)
 	defer func() {
 		if recover() != nil { // After http.ErrAbortHandler, close the connection so that the client notices the incomplete response.
@@ -144,7 +156,9 @@ func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 			more = false
 		}
 		if !c.watch.Stop() {
+			<-c.watching
 			_ = c.conn.SetReadDeadline(time.Unix(1, 0))
+			c.deadline = time.Time{}
 			c.have += <-c.watched
 		}
 	}()
@@ -157,6 +171,8 @@ func (c *clientConn) answer(t *scratch, r *http.Request) (more bool) {
 
 // watchDisconnect reads from the connection while a request is running, and cancels the request if the client has disconnected.
 func (c *clientConn) watchDisconnect() {
+	_ = c.conn.SetReadDeadline(time.Time{}) // Most requests end earlier, and need not change the deadline's timer.
+	c.watching <- struct{}{}
 	n, err := c.conn.Read(c.read[c.have:])
 	if n == 0 && err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.ctx.cancel()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/shoal-cluster/shoal/lb/route"
@@ -263,4 +264,31 @@ func TestHugeLength(t *testing.T) {
 	_ = c.(*net.TCPConn).CloseWrite()
 	_, _ = io.ReadAll(c)
 	e.want(t, 200, "ok", "GET", "/", "")
+}
+
+// TestDisconnectIsNoticedAfterTheReadDeadline lets a request run for longer than the timeout with which it was read.
+func TestDisconnectIsNoticedAfterTheReadDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		canceled := make(chan struct{})
+		f := newFrontend(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			<-r.Context().Done()
+			close(canceled)
+		}), nil, newConnections(1))
+		client, server := net.Pipe()
+		go f.serve(server, nil)
+		if _, err := io.WriteString(client, "GET / HTTP/1.1\r\nHost: web.test\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-canceled:
+			t.Fatal("the request was canceled while its client was connected")
+		case <-time.After(2 * clientIdleTime):
+		}
+		_ = client.Close()
+		select {
+		case <-canceled:
+		case <-time.After(time.Second):
+			t.Error("the request was not canceled")
+		}
+	})
 }

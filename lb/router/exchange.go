@@ -2,6 +2,7 @@ package router
 
 import (
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -19,6 +20,8 @@ type exchange struct {
 	// is set when another router process or a tunnel has taken over the request, and will count and log it.
 	original *http.Request
 	passed   bool
+	// isShared is set if another goroutine may still use the exchange after the handler has returned.
+	isShared bool
 
 	heldSince time.Time     // When the request first found no available task.
 	held      time.Duration // How long the request has waited for a task.
@@ -42,8 +45,8 @@ type exchange struct {
 
 	// These fields are written to the access log.
 	uri, referer, agent, user, task, problem string
-	// entry has the request's ID. It is nil for a request to an authentication server.
-	entry *logged
+	// id is nil for a request to an authentication server.
+	id *requestID
 
 	toCanary bool     // A canary task handles the request.
 	backend  *backend // The task that got the request, or nil if none did.
@@ -58,6 +61,17 @@ type exchange struct {
 	// hooks modify the response headers. They run in reverse order.
 	hooks       []func(status int, h http.Header)
 	compression compression
+}
+
+// exchanges has empty exchanges. They would otherwise be more than half of the memory that a small request allocates.
+var exchanges = sync.Pool{New: func() any { return new(exchange) }}
+
+// recycle lets another request use the memory of a finished exchange.
+func (x *exchange) recycle() {
+	if !x.isShared {
+		*x = exchange{}
+		exchanges.Put(x)
+	}
 }
 
 // WriteHeader implements http.ResponseWriter.

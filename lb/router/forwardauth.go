@@ -50,6 +50,7 @@ func forwardAuth(a *route.ForwardAuth, outside http.RoundTripper) step {
 				return true
 			}
 		}
+		x.isShared = true // The transport may pass an informational response to v after an error.
 		v := &authResponse{to: x, header: http.Header{}}
 		// The client's request continues only if the authentication server allows it.
 		q := &exchange{ResponseWriter: v, r: newAuthRequest(x, a, to, body), client: x.client, host: to.Host}

@@ -161,15 +161,12 @@ func TestForwardAuthOptions(t *testing.T) {
 	e.want(t, 413, "too large", "POST", "/", "text", "Cookie: a=b")
 	e.want(t, 200, "abc", "POST", "/", "abc", "Cookie: a=b") // The rejected request does not affect the next request.
 	with(route.ForwardAuth{Insecure: true, Body: 1 << 20, Cookies: []string{"session"}, UserHeader: "X-Name"})
-	for len(e.log.queue) > 0 {
-		<-e.log.queue
-	}
 	for _, size := range []int{4, smallBody * 2} {
 		resp := e.want(t, 200, strings.Repeat("x", size), "POST", "/", strings.Repeat("x", size), "Cookie: a=b")
 		if got := resp.Header["Set-Cookie"]; !slices.Equal(got, []string{"other=app", "session=auth; Path=/"}) {
 			t.Errorf("the client gets the cookies %q", got)
 		}
-		if l := <-e.log.queue; l.User != "ann" {
+		if l := e.nextEntry(t); l.User != "ann" {
 			t.Errorf("the access log has the user %q", l.User)
 		}
 	}

@@ -99,7 +99,10 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.unrouted(w, r, t, c)
 		return
 	}
-	x := &exchange{ResponseWriter: w, r: r, client: c, of: s, table: t, target: t.targets[found], start: time.Now(), uri: uri}
+	x := exchanges.Get().(*exchange)
+	defer x.recycle()
+	x.ResponseWriter, x.r, x.client, x.of = w, r, c, s
+	x.table, x.target, x.start, x.uri = t, t.targets[found], time.Now(), uri
 	if m := x.target.pool.now.Load(); len(m.all) == 0 && (m.sleeper != nil || m.recovery != api.RecoveryNone) {
 		x.original = r.Clone(withClient(r.Context(), c))
 		sent.addTo(x.original.Header)
@@ -108,7 +111,7 @@ func (s *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.xff = r.Header["X-Forwarded-For"]
 	x.referer, x.agent = first(r.Header["Referer"]), first(r.Header["User-Agent"])
 	x.upgrade = c.forwarded(r)
-	x.entry = newLogged(r)
+	x.id = newRequestID(r.Header)
 	x.target.count.open.Add(1)
 	defer s.finish(x)
 	for _, step := range x.target.steps {

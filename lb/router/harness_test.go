@@ -49,6 +49,7 @@ type edge struct {
 	addr   string
 	client *http.Client
 	asked  chan string
+	unread []Entry // The entries that were taken from the access log's queue.
 }
 
 func newEdge(t testing.TB, r route.Route, tasks ...string) *edge {
@@ -195,18 +196,28 @@ func (e *edge) wantProblem(t testing.TB, status int, problem string, method, pat
 // awaitProblem reads the access log until an entry has a problem with the text.
 func (e *edge) awaitProblem(t testing.TB, text string) {
 	t.Helper()
-	var seen []string
 	for {
-		select {
-		case entry := <-e.log.queue:
-			if strings.Contains(entry.Problem, text) {
-				return
-			}
-			seen = append(seen, entry.Problem)
-		case <-time.After(15 * time.Second):
-			t.Fatalf("the access log has the problems %q, want %q", seen, text)
+		problem := e.nextEntry(t).Problem
+		if strings.Contains(problem, text) {
+			return
 		}
+		t.Logf("the access log has the problem %q, waiting for %q", problem, text)
 	}
+}
+
+// entries returns the entries of the access log that nextEntry has not returned yet.
+func (e *edge) entries() []Entry {
+	e.unread = append(e.unread, e.log.take(nil)...)
+	return e.unread
+}
+
+// nextEntry waits for the next entry of the access log.
+func (e *edge) nextEntry(t testing.TB) Entry {
+	t.Helper()
+	eventually(t, "the access log has another entry", func() bool { return len(e.entries()) > 0 })
+	entry := e.unread[0]
+	e.unread = e.unread[1:]
+	return entry
 }
 
 // eventually waits for a condition.

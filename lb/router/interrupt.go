@@ -11,12 +11,13 @@ import (
 type connContext struct {
 	context.Context
 	cancelContext context.CancelFunc
+	client        *client // It spares each request a search through the context's values.
 	wire          atomic.Pointer[wire]
 }
 
-func newConnContext(parent context.Context) *connContext {
-	ctx, cancel := context.WithCancel(parent)
-	return &connContext{Context: ctx, cancelContext: cancel}
+func newConnContext(parent context.Context, c *client) *connContext {
+	ctx, cancel := context.WithCancel(withClient(parent, c))
+	return &connContext{Context: ctx, cancelContext: cancel, client: c}
 }
 
 func (c *connContext) cancel() {

@@ -79,8 +79,8 @@ func (x *exchange) refuse(status int, message string) {
 func (x *exchange) fail(status int, problem string) {
 	x.problem = fmt.Sprintf("%d: %s", status, problem)
 	n := notice{status: status, title: "Temporarily unavailable", message: "This site cannot answer right now. Please try again in a moment."}
-	if x.entry != nil {
-		n.requestID = x.entry.ID
+	if x.id != nil {
+		n.requestID = x.id.String()
 	}
 	if x.target != nil && x.target.pool != nil {
 		n.page = x.target.pool.now.Load().pages.Error

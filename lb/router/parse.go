@@ -61,7 +61,7 @@ func parseHeaders(text string, count int, h http.Header) (f framing, err error) 
 		var line string
 		line, text = cutLine(text)
 		name, value, ok := strings.Cut(line, ":")
-		if !ok || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+		if !ok || !httpguts.ValidHeaderFieldName(name) || !isHeaderValue(value) {
 			return f, errUnusual
 		}
 		name, values[i] = textproto.CanonicalMIMEHeaderKey(name), textproto.TrimString(value)

@@ -65,6 +65,10 @@ func (w *reply) WriteHeader(status int) {
 }
 
 func (w *reply) line(status int) {
+	if status == http.StatusOK {
+		_, _ = w.out.WriteString("HTTP/1.1 200 OK\r\n")
+		return
+	}
 	b := append(w.out.AvailableBuffer(), "HTTP/1.1 "...)
 	b = strconv.AppendInt(b, int64(status), 10)
 	b = append(b, ' ')
@@ -121,7 +125,7 @@ func (w *reply) head(first []byte, all bool) {
 	default:
 		w.chunks = true
 	}
-	_ = h.WriteSubset(w.out, without)
+	writeHeaders(w.out, h, without)
 	b := w.out.AvailableBuffer()
 	if _, ok := h["Date"]; !ok {
 		b = append(b, "Date: "...)

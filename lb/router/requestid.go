@@ -12,19 +12,20 @@ import (
 
 const requestIDHeader = "X-Request-Id"
 
-// requestID holds the memory for the ID of a request and for its header value. It is a part of the request's log entry, so
-// that it needs no allocation of its own.
+// requestID holds the ID of a request and its header value in one allocation. It is not a part of the exchange, because
+// the response's headers and the access log use the ID after the exchange is recycled.
 type requestID struct {
-	digits [32]byte
 	value  [1]string
+	digits [32]byte
 }
 
-// assign sets the ID in the headers of a request, and returns it. It keeps a well-formed ID from the client, so that one ID
-// can follow a request through several systems. It must be called only once, because the ID refers to id.digits.
-func (id *requestID) assign(h http.Header) string {
+// newRequestID sets an ID in the headers of a request. It keeps a well-formed ID from the client, so that one ID can follow a
+// request through several systems.
+func newRequestID(h http.Header) *requestID {
+	id := new(requestID)
 	if sent := h[requestIDHeader]; len(sent) == 1 && api.IsRequestID(sent[0]) {
 		id.value[0] = sent[0]
-		return sent[0]
+		return id
 	}
 	// The generator is ChaCha8 with a state for each thread, so it needs no lock and no system call.
 	var random [16]byte
@@ -36,12 +37,14 @@ func (id *requestID) assign(h http.Header) string {
 	hex.Encode(id.digits[:], random[:])
 	id.value[0] = unsafe.String(&id.digits[0], len(id.digits))
 	h[requestIDHeader] = id.value[:]
-	return id.value[0]
+	return id
 }
+
+func (id *requestID) String() string { return id.value[0] }
 
 // returnID puts the request's ID into the headers of its response. A request to an authentication server has none.
 func (x *exchange) returnID(h http.Header) {
-	if x.entry != nil {
-		h[requestIDHeader] = x.entry.id.value[:]
+	if x.id != nil {
+		h[requestIDHeader] = x.id.value[:]
 	}
 }

@@ -3,6 +3,7 @@ package router
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"slices"
 	"strings"
@@ -37,7 +38,7 @@ func TestRequestID(t *testing.T) {
 		// The large body takes the path through net/http on both sides.
 		for _, body := range []string{"", strings.Repeat("x", 2*smallBody)} {
 			resp, atTask := e.do(t, "POST", "/", body, c.headers...)
-			id := (<-e.log.queue).ID
+			id := e.nextEntry(t).ID
 			if returned := resp.Header[requestIDHeader]; !slices.Equal(returned, []string{id}) || atTask != "["+id+"] []" {
 				t.Errorf("%s: the log has %q, the client got %q, and the task got %s", name, id, returned, atTask)
 			}
@@ -52,7 +53,7 @@ func TestRequestID(t *testing.T) {
 func TestRequestIDWithoutATask(t *testing.T) {
 	e := newEdge(t, route.Route{})
 	resp, page := e.do(t, "GET", "/", "", "Accept: text/html")
-	id := (<-e.log.queue).ID
+	id := e.nextEntry(t).ID
 	if !generatedID.MatchString(id) || resp.Header.Get(requestIDHeader) != id || !strings.Contains(page, "Request ID "+id) {
 		t.Errorf("the log has %q, and the client got %v with %s", id, resp.Header, page)
 	}
@@ -69,40 +70,46 @@ func TestRequestIDOfAWebSocket(t *testing.T) {
 		_ = conn.Close()
 	}))
 	resp, _ := e.do(t, "GET", "/", "", "Connection: Upgrade", "Upgrade: websocket")
-	if entry := <-e.log.queue; entry.Status != http.StatusSwitchingProtocols || entry.ID == "" || resp.Header.Get(requestIDHeader) != entry.ID {
-		t.Errorf("the log has %+v, and the client got %v", entry.Entry, resp.Header)
+	if entry := e.nextEntry(t); entry.Status != http.StatusSwitchingProtocols || entry.ID == "" || resp.Header.Get(requestIDHeader) != entry.ID {
+		t.Errorf("the log has %+v, and the client got %v", entry, resp.Header)
 	}
 }
 
-// identify does all the work that a request's ID causes, with the buffers that a connection reuses.
+// identify gives a request its ID and logs it, with the buffers that a connection and the access log reuse.
 type identify struct {
-	request, response http.Header
-	x                 exchange
-	line              []byte
+	response http.Header
+	x        exchange
+	log      *accessLog
 }
 
-func newIdentify() *identify {
-	return &identify{request: http.Header{}, response: http.Header{}, x: exchange{entry: new(logged)}, line: make([]byte, 0, 64)}
+func newIdentify(t testing.TB) *identify {
+	e := newEdge(t, route.Route{})
+	x := exchange{
+		r: httptest.NewRequestWithContext(t.Context(), "GET", "/", nil), client: newClient("192.0.2.1:1234", false, "80"),
+		target: e.tables.now.Load().byKey[targetKey{"id-web", "web", 0}], start: time.Now(),
+	}
+	return &identify{response: http.Header{}, x: x, log: e.log}
 }
 
 func (i *identify) run() {
-	clear(i.request)
+	clear(i.x.r.Header)
 	clear(i.response)
-	id := i.x.entry.id.assign(i.request)
+	i.x.id = newRequestID(i.x.r.Header)
 	i.x.returnID(i.response)
-	i.line = appendString(i.line[:0], id)
+	i.log.add(&i.x, time.Millisecond)
+	i.log.queue = i.log.queue[:0]
 }
 
-func TestRequestIDAllocatesNothing(t *testing.T) {
-	if n := testing.AllocsPerRun(100, newIdentify().run); n != 0 {
+func TestRequestIDAndLogEntryAllocateOnce(t *testing.T) {
+	if n := testing.AllocsPerRun(100, newIdentify(t).run); n != 1 {
 		t.Errorf("%v allocations for each request", n)
 	}
 }
 
-// BenchmarkRequestID measures what an ID adds to a request, apart from writing the two headers. Compare BenchmarkRequest.
+// BenchmarkRequestID measures the ID and the log entry of a request, apart from formatting them. Compare BenchmarkRequest.
 func BenchmarkRequestID(b *testing.B) {
 	b.ReportAllocs()
-	for i := newIdentify(); b.Loop(); {
+	for i := newIdentify(b); b.Loop(); {
 		i.run()
 	}
 }

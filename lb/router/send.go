@@ -120,6 +120,7 @@ func idempotent(method string) bool {
 // sendLarge forwards a request with net/http, which can send the body while the response arrives. The caller
 // must have called enter on the backend.
 func (s *handler) sendLarge(x *exchange, b *backend, host string) error {
+	x.isShared = true // After an error, the transport may still read the body and call the trace.
 	var left atomic.Bool
 	sent := func() {
 		if left.CompareAndSwap(false, true) {

@@ -55,15 +55,15 @@ func TestTunnelIsAnOpenRequest(t *testing.T) {
 	open := func() [3]int64 {
 		return [3]int64{e.open.Load(), target.count.open.Load(), target.pool.now.Load().all[0].open.Load()}
 	}
-	if got := open(); got != [3]int64{1, 1, 1} || len(e.log.queue) != 0 {
-		t.Errorf("the process, the route and the task have %v open requests, and the log has %d entries", got, len(e.log.queue))
+	if got := open(); got != [3]int64{1, 1, 1} || len(e.entries()) != 0 {
+		t.Errorf("the process, the route and the task have %v open requests, and the log has %d entries", got, len(e.entries()))
 	}
 	_ = c.Close()
 	eventually(t, "no request is open", func() bool { return open() == [3]int64{} })
-	if n := len(e.log.queue); n != 1 {
+	if n := len(e.entries()); n != 1 {
 		t.Fatalf("the log has %d entries", n)
 	}
-	got := <-e.log.queue
+	got := e.nextEntry(t)
 	if got.Status != http.StatusSwitchingProtocols || got.Bytes != int64(len(echo)) || got.Method+" "+got.Host+got.Path != "GET web.test/ws" {
 		t.Errorf("the log has %+v", got)
 	}

@@ -36,7 +36,7 @@ func checkRequest(r *http.Request, host string) error {
 			return malformedError{"name of a header"}
 		}
 		for _, v := range values {
-			if !httpguts.ValidHeaderFieldValue(v) {
+			if !isHeaderValue(v) {
 				return malformedError{"header " + name}
 			}
 		}

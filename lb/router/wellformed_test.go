@@ -43,9 +43,9 @@ func TestLineBreaksInRequests(t *testing.T) {
 		t.Errorf("the task got %d connections", n)
 	}
 	e.want(t, 400, "header X-Forwarded-Prefix would contain", "POST", brokenPath, strings.Repeat("large", smallBody))
-	for len(e.log.queue) > 0 {
-		if l := <-e.log.queue; (l.Status == 400) != strings.Contains(l.Problem, "X-Forwarded-Prefix") {
-			t.Errorf("the access log says %+v", l.Entry)
+	for _, l := range e.entries() {
+		if (l.Status == 400) != strings.Contains(l.Problem, "X-Forwarded-Prefix") {
+			t.Errorf("the access log says %+v", l)
 		}
 	}
 }
