@@ -36,6 +36,13 @@ func TestRatioIsWithinRounds(t *testing.T) {
 	}
 }
 
+func TestMeanChange(t *testing.T) {
+	percent, standardError := meanChange([]float64{100, 800}, []float64{100, 200})
+	if math.Abs(percent-100) > 1e-9 || math.Abs(standardError-200*math.Ln2) > 1e-9 {
+		t.Errorf("the ratios 1 and 4 give %v %% ± %v, want 100 %% ± %v", percent, standardError, 200*math.Ln2)
+	}
+}
+
 func TestTakeTurns(t *testing.T) {
 	var order []string
 	constant := func(name string, x float64) *subject {

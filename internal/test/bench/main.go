@@ -55,7 +55,7 @@ func main() {
 	case "swarm":
 		err = l.againstSwarm(ctx, *picture)
 	case "released":
-		err = l.againstReleased(ctx)
+		err = l.againstReleased(ctx, *only)
 	default:
 		err = fmt.Errorf(`invalid value %q for -against: use "swarm" or "released"`, *against)
 	}

@@ -15,10 +15,16 @@ import (
 )
 
 // againstReleased compares this build with the last release, in the trials of againstSwarm and in those that need shoal.
-func (l *lab) againstReleased(ctx context.Context) error {
+func (l *lab) againstReleased(ctx context.Context, only string) error {
+	if only != "" && only != "router" {
+		return fmt.Errorf(`invalid value %q for -only: with -against released, use "router"`, only)
+	}
 	released, err := releasedBinary(ctx)
 	if err != nil {
 		return err
+	}
+	if only == "router" {
+		return l.routerAgainst(ctx, released)
 	}
 	c := &comparison{
 		names:    [2]string{"this build", releasetest.LastNumber},

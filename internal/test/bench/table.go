@@ -72,6 +72,22 @@ func ratio(xs, to []float64) float64 {
 	return median(rs)
 }
 
+// meanChange returns by how many percent xs exceeds another series, and the standard error. It is the geometric mean of the
+// rounds' ratios, because noise alone would raise their arithmetic mean.
+func meanChange(xs, to []float64) (percent, standardError float64) {
+	n := float64(len(xs))
+	var mean, squares float64
+	for round := range xs {
+		mean += math.Log(xs[round]/to[round]) / n
+	}
+	for round := range xs {
+		deviation := math.Log(xs[round]/to[round]) - mean
+		squares += deviation * deviation
+	}
+	factor := math.Exp(mean)
+	return 100 * (factor - 1), 100 * factor * math.Sqrt(squares/(n-1)/n)
+}
+
 // printTable prints the median, minimum and maximum of each column, and the
 // ratio to the first subject.
 func printTable(w io.Writer, title string, columns []string, subjects []*subject) {
