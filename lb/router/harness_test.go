@@ -49,9 +49,17 @@ type edge struct {
 	addr   string
 	client *http.Client
 	asked  chan string
+	unread []Entry // The entries that were taken from the access log's queue.
 }
 
 func newEdge(t testing.TB, r route.Route, tasks ...string) *edge {
+	t.Helper()
+	return newEdgeWith(t, func(*handler) {}, r, tasks...)
+}
+
+// newEdgeWith calls configure before the proxy starts. A test must not assign to the handler's fields later. Sending a request
+// does not order such a write before the proxy's reads, because the race detector cannot see the system calls of quickConn.
+func newEdgeWith(t testing.TB, configure func(*handler), r route.Route, tasks ...string) *edge {
 	t.Helper()
 	r.Service, r.Name = "id-web", "web"
 	if r.Scheme == "" {
@@ -76,6 +84,7 @@ func newEdge(t testing.TB, r route.Route, tasks ...string) *edge {
 		},
 	}
 	e.set(t, tasks...)
+	configure(e.handler)
 	e.addr = e.serve(t, newFrontend(e.handler, e.handler.succeeded, newConnections(maxConnections())))
 	e.client = clientTo(t, e.addr, nil)
 	return e
@@ -187,18 +196,28 @@ func (e *edge) wantProblem(t testing.TB, status int, problem string, method, pat
 // awaitProblem reads the access log until an entry has a problem with the text.
 func (e *edge) awaitProblem(t testing.TB, text string) {
 	t.Helper()
-	var seen []string
 	for {
-		select {
-		case entry := <-e.log.queue:
-			if strings.Contains(entry.Problem, text) {
-				return
-			}
-			seen = append(seen, entry.Problem)
-		case <-time.After(15 * time.Second):
-			t.Fatalf("the access log has the problems %q, want %q", seen, text)
+		problem := e.nextEntry(t).Problem
+		if strings.Contains(problem, text) {
+			return
 		}
+		t.Logf("the access log has the problem %q, waiting for %q", problem, text)
 	}
+}
+
+// entries returns the entries of the access log that nextEntry has not returned yet.
+func (e *edge) entries() []Entry {
+	e.unread = append(e.unread, e.log.take(nil)...)
+	return e.unread
+}
+
+// nextEntry waits for the next entry of the access log.
+func (e *edge) nextEntry(t testing.TB) Entry {
+	t.Helper()
+	eventually(t, "the access log has another entry", func() bool { return len(e.entries()) > 0 })
+	entry := e.unread[0]
+	e.unread = e.unread[1:]
+	return entry
 }
 
 // eventually waits for a condition.
