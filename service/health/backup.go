@@ -29,6 +29,7 @@ func DescribeBackupTarget(s api.FullBackupStatus, now time.Time) string {
 
 // BackupTargetState returns the state of the last full backup at a target, and the cause if that state is a problem.
 func BackupTargetState(s api.FullBackupStatus, now time.Time) (state, why string) {
+	problems := ContinuousProblems(s.Continuous, now)
 	switch o := s.Outcome; {
 	case s.RunID != "":
 		return "waiting", ""
@@ -38,6 +39,8 @@ func BackupTargetState(s api.FullBackupStatus, now time.Time) (state, why string
 		return "failed", o.Error
 	case o.Damage != "":
 		return "damaged", o.Damage
+	case o.IsComplete() && len(problems) > 0:
+		return "needs attention", problems[0].String()
 	case o.IsComplete() && s.IsLate(now):
 		return "late", ""
 	case o.IsComplete() && o.ReadBackProblem != "":
