@@ -12,13 +12,13 @@ import (
 // PlanRestore returns what StartRestore would do.
 func PlanRestore(ctx context.Context, c *control.Control, open Opener, r api.RestoreRequest) (api.RestorePlan, error) {
 	v := c.View()
-	if last := restoreOf(v, ""); r.Stack == "" {
-		if last == nil || last.Status.Phase == api.RestoreEnded && len(last.Status.Problems) == 0 {
-			return api.RestorePlan{}, errInCluster(v)
-		}
-		if isRepetition(r, last) {
-			r.Backup = last.Status.Backup
-		}
+	last := restoreOf(v, destination(r))
+	isRunning := last != nil && last.Status.Phase != api.RestoreEnded
+	if r.Stack == "" && !isRunning && (last == nil || len(last.Status.Problems) == 0) {
+		return api.RestorePlan{}, errInCluster(v)
+	}
+	if (r.Stack == "" || isRunning) && isRepetition(r, last) {
+		r.Backup = last.Status.Backup
 	}
 	return dryRun(ctx, open, r, v, func(archive Archive, b Backup) (api.RestorePlan, error) {
 		if r.Stack != "" {

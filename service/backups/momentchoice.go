@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 	"github.com/shoal-cluster/shoal/cluster/lib/moments"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // This file decides between the scheduled backups and the moments of a continuous backup.
@@ -116,7 +117,7 @@ func momentNotes(b Backup, index *moments.Index, r api.RestoreRequest) (notes []
 	newest := index.NewestOf(b.history().Name())
 	if newest.At.Equal(b.At()) && r.At.Sub(b.At()) > api.MomentAccuracy {
 		notes = append(notes, fmt.Sprintf("the newest moment is of %s: either nothing has changed since, or later changes have not reached the target",
-			b.At().UTC().Format(timeFormat)))
+			health.TimeToCopy(b.ID, b.At()).Format(timeFormat)))
 	}
 	for _, stack := range b.Deploying {
 		if r.Stack == "" || r.Stack == stack {

@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/networks/networkapi"
 	"github.com/shoal-cluster/shoal/service/records/deployments"
 	"github.com/shoal-cluster/shoal/service/secrets"
@@ -52,7 +53,7 @@ func checkStackRestore(ctx context.Context, c *control.Control, archive Archive,
 		replaced = "volume " + plan.Volumes[slices.IndexFunc(plan.Volumes, func(d api.RestoredVolume) bool { return d.Replaces })].Name
 	}
 	return plan, fmt.Errorf("%s exists: add --force to return it to %s, which sets its present data aside, or make a copy with --as NAME",
-		replaced, b.At().UTC().Format(timeFormat))
+		replaced, health.TimeToCopy(b.ID, b.At()).Format(timeFormat))
 }
 
 // checkNames returns an error if the plan has a name that belongs to another stack.

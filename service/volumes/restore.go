@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // download makes the future home node restore the backups of a group into separate locations, one after another. The
@@ -169,11 +170,10 @@ func (g Group) summarizeRestore() {
 // restoreNotice returns a notice that names the backup from which a volume was restored, and any problems
 // with that backup.
 func restoreNotice(op *api.VolumeOperation, from api.VolumeSnapshot, missing string) string {
-	name := "backup " + from.ID
-	if op.Restoration != "" {
-		name = "the backup" // The user has chosen a full backup, whose ID differs from those of its volumes.
+	notice := health.NameBackup(from.ID, from.At)
+	if op.Restoration != "" { // The user has chosen a full backup, whose ID differs from those of its volumes.
+		notice = "the backup of " + from.At.UTC().Format(timeFormat)
 	}
-	notice := name + " of " + from.At.UTC().Format(timeFormat)
 	if missing != "" {
 		notice += api.PartialRestore + missing
 	}
