@@ -21,7 +21,7 @@ import (
 
 const (
 	// contentsLabel has the backups.Backup of a snapshot in the catalog, as JSON.
-	contentsLabel = "contents"
+	contentsLabel = backup.ContentsLabel
 	// stateFile is the only file of such a snapshot.
 	stateFile = "state"
 )

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -124,8 +123,7 @@ func (a *Agent) listBackups(ctx context.Context, job api.VolumeJob) (r api.JobRe
 		return r, err
 	}
 	defer store.Close()
-	list, err := repository.List(ctx)
-	r.Snapshots = list.DescribeAll()
+	r.Snapshots, err = repository.DescribeWith(ctx, backup.Wanted{ID: job.Snapshot, At: job.At})
 	return r, err
 }
 
@@ -137,19 +135,16 @@ func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic
 		return r, err
 	}
 	defer store.Close()
-	// The list of backups is only used for checks and warnings, so a failure to read another backup must not prevent
-	// the restore.
-	list, err := repository.List(ctx)
+	chosen, err := repository.Choose(ctx, backup.Wanted{ID: job.Snapshot})
 	if err != nil {
-		a.Log.Warn("cannot compare the backup with earlier ones", zap.String("volume", job.Source), zap.Error(err))
+		return r, err
 	}
-	id := cmp.Or(job.Snapshot, backup.Latest)
 	read := func(dir string) (api.VolumeSnapshot, error) {
-		if need, free := uint64(list.Find(id).Bytes), freeSpace(dir); need > free {
+		if need, free := uint64(chosen.Shown.Bytes), freeSpace(dir); need > free {
 			return api.VolumeSnapshot{}, fmt.Errorf("the disk is too full to restore %s: the backup has %s, and %s are free",
 				job.Source, units.HumanSize(float64(need)), units.HumanSize(float64(free)))
 		}
-		from, stats, err := repository.Restore(ctx, id, dir, backup.ReadOptions{
+		from, stats, err := chosen.Repository.Restore(ctx, chosen.ID, dir, backup.ReadOptions{
 			Limit:    int64(job.Limit),
 			Progress: func(s backup.Stats) { progress.Store(uint64(s.Processed)) },
 			Partial:  job.Partial,
@@ -157,7 +152,7 @@ func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic
 		if errors.Is(err, backup.ErrPartlyReadable) && job.Backup.Folder == "" {
 			err = fmt.Errorf("%w; add --partial to restore the rest, or choose another backup with --backup", err)
 		}
-		r.Snapshots = []api.VolumeSnapshot{list.Describe(from)}
+		r.Snapshots = []api.VolumeSnapshot{chosen.Listing.Describe(chosen.Named(from))}
 		r.Missing = stats.Damage.Summary(maxNamedFiles)
 		return r.Snapshots[0], err
 	}

@@ -218,6 +218,9 @@ func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey
 	if !validName(name) {
 		return nil, nil, control.NotFound(api.KindVolume, name)
 	}
+	if err := checkAt(c, r); err != nil {
+		return nil, nil, err
+	}
 	u := survey.Volume(name)
 	plan, err := planOf(r, u, name)
 	if err != nil {
@@ -232,6 +235,12 @@ func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey
 	if r.Node != "" {
 		others = nil
 	}
-	all := listOnNodes(ctx, c, survey, name, plan, nodeID, others)
+	job := listJob(name, plan, r.Snapshot)
+	job.At = r.At
+	all := listOnNodes(ctx, c, survey, job, nodeID, others)
+	// A node that cannot answer for a time may have the right data, or know of a gap.
+	if i := slices.IndexFunc(all, func(l listing) bool { return l.err != nil }); i >= 0 && !r.At.IsZero() {
+		return plan, nil, refuse("%v", all[i].err)
+	}
 	return plan, all, listingError(survey, all, locations)
 }

@@ -67,14 +67,19 @@ type listing struct {
 	err       error
 }
 
+// listJob returns the job that lists the backups of a volume. The list includes the moment or the full backup with an ID,
+// which may be empty.
+func listJob(name string, plan *api.BackupPlan, id string) api.VolumeJob {
+	return api.VolumeJob{Kind: api.JobListBackup, Volumes: []api.JobVolume{{Name: name}}, Backup: plan, Snapshot: id}
+}
+
 // listOnNodes lists the backups of a volume in parallel on several nodes: the node in the "first" parameter,
 // and each node in the "others" parameter that is up.
 func listOnNodes(
 	ctx context.Context,
 	c *control.Control,
 	survey *volumes.Survey,
-	name string,
-	plan *api.BackupPlan,
+	job api.VolumeJob,
 	first string,
 	others []api.BackupLocation,
 ) []listing {
@@ -84,7 +89,6 @@ func listOnNodes(
 			all = append(all, listing{nodeID: l.NodeID})
 		}
 	}
-	job := api.VolumeJob{Kind: api.JobListBackup, Volumes: []api.JobVolume{{Name: name}}, Backup: plan}
 	var group sync.WaitGroup
 	for i := range all {
 		group.Go(func() {
@@ -211,7 +215,7 @@ func restoreNode(
 	if id == latestBackup {
 		id = ""
 	}
-	all := listOnNodes(ctx, c, survey, source, plan, preferred, locations)
+	all := listOnNodes(ctx, c, survey, listJob(source, plan, id), preferred, locations)
 	nodeID, found := holderOf(all, id)
 	if r.Node != "" {
 		if own, last := holderOf(all[:1], id); own != "" {

@@ -7,12 +7,17 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // Restore starts restoring a backup into a volume, which does not have to exist yet. The other volumes of its group are
 // restored to the same moment, but only data that the request names is replaced. That data is kept under another name.
 func Restore(ctx context.Context, c *control.Control, name string, request api.BackupRequest) (api.Started, error) {
+	request, err := resolveAt(ctx, c, name, request)
+	if err != nil {
+		return api.Started{}, err
+	}
 	survey := volumes.NewSurvey(c.View())
 	if u := survey.Volume(name); isBeingRestored(u, request) {
 		warning := "volume " + name + " is already being restored with its group, from backup " + u.Operation.Snapshot
@@ -103,7 +108,7 @@ func describeBackup(m VolumeRestore, found api.VolumeSnapshot) string {
 	case found.At.IsZero():
 		return "backup " + id
 	default:
-		return "backup " + id + " of " + found.At.UTC().Format(timeWithZone)
+		return health.NameBackup(id, found.At)
 	}
 }
 

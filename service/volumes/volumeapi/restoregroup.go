@@ -29,7 +29,7 @@ type restorePlanner struct {
 }
 
 func (r *restorePlanner) list(ctx context.Context, m VolumeRestore) listing {
-	return listOnNodes(ctx, r.c, r.survey, m.Source, m.Plan, r.nodeID, nil)[0]
+	return listOnNodes(ctx, r.c, r.survey, listJob(m.Source, m.Plan, m.snapshotID()), r.nodeID, nil)[0]
 }
 
 // findBackup returns the requested backup of the named volume. It returns the zero value if the restore cannot involve
@@ -64,7 +64,7 @@ func (r *restorePlanner) followGroup(ctx context.Context, found api.VolumeSnapsh
 			continue
 		}
 		if o.Home != r.nodeID {
-			if _, there := holderOf(listOnNodes(ctx, r.c, r.survey, own.Source, own.Plan, o.Home, nil), found.ID); there.ID != "" {
+			if _, there := holderOf(listOnNodes(ctx, r.c, r.survey, listJob(own.Source, own.Plan, found.ID), o.Home, nil), found.ID); there.ID != "" {
 				r.nodeID = o.Home
 			}
 		}
@@ -149,7 +149,7 @@ func (r *restorePlanner) addMember(ctx context.Context, name, moment string) err
 		m.Plan.Passphrase = known.Plan.Passphrase
 		m.Plan.Spellings = known.Plan.Spellings
 	}
-	listed := r.list(ctx, m)
+	listed := listOnNodes(ctx, r.c, r.survey, listJob(name, m.Plan, moment), r.nodeID, nil)[0]
 	i := slices.IndexFunc(listed.snapshots, func(s api.VolumeSnapshot) bool { return s.Moment == moment })
 	switch {
 	case listed.err != nil && o.Created:

@@ -11,6 +11,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/service/orchestrator"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
@@ -27,7 +28,7 @@ func List(ctx context.Context, c *control.Control, measure bool) []api.VolumeSta
 	for _, u := range survey.Volumes {
 		if _, hidden := c.View().Volumes.One(store.ByName, u.Name); u.Version != 0 || !hidden {
 			s := status(survey, u)
-			s.FullBackupAt = lastFullBackup(c.View(), u.Name) // The caller may not see the targets.
+			s.FullBackupAt = lastFullBackup(c.View(), &s) // The caller may not see the targets.
 			if s.Operation != nil && c.Transferred != nil {
 				s.Operation.Bytes = c.Transferred(u.Operation)
 			}
@@ -177,7 +178,6 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 		maps.Copy(s.Labels, u.Labels)
 		s.Labels[api.BackupLabel] = "false"
 	}
-	s.FullBackupAt = lastFullBackup(survey.View(), u.Name)
 	s.Warnings = slices.Concat(unprotectedWarnings(u), hostPathWarnings(survey, u), survey.FileWarnings(u), haWarnings(survey, u, nil))
 	if survey.Nodes.LacksRoom(volumes.GroupOf(u)) {
 		s.Warnings = append(s.Warnings, "no node has room for a volume replica: free disk space or add a node, and replication continues automatically")
@@ -210,17 +210,32 @@ func status(survey *volumes.Survey, u *volumes.Use) api.VolumeStatus {
 	case survey.Nodes.IsHung(u):
 		markHung(&s)
 	}
+	s.FullBackupAt = lastFullBackup(survey.View(), &s)
 	return s
 }
 
-// lastFullBackup returns the time of a volume's newest snapshot in a full backup, or the zero time.
-func lastFullBackup(v *store.View, name string) (last time.Time) {
+// lastFullBackup returns the time up to which a full backup or a continuous backup has a volume, or the zero time.
+func lastFullBackup(v *store.View, s *api.VolumeStatus) (last time.Time) {
 	for t := range v.FullBackupTargets.All() {
-		if at := t.Data[name]; at.After(last) {
+		if at, _ := health.StoredUntil(t, s, time.Now()); at.After(last) {
 			last = at
 		}
 	}
 	return last
+}
+
+// ContinuousLag returns the span of writes to a volume that no continuous backup has, or 0 if none has the volume. v has the targets.
+func ContinuousLag(v *store.View, survey *volumes.Survey, u *volumes.Use, now time.Time) (lag time.Duration) {
+	for t := range v.FullBackupTargets.All() {
+		if t.Continuous == nil {
+			continue
+		}
+		until, isContinuous := health.StoredUntil(t, new(status(survey, u)), now)
+		if behind := max(now.Sub(until), time.Second); isContinuous && (lag == 0 || behind < lag) {
+			lag = behind
+		}
+	}
+	return lag
 }
 
 // awaitedProblem says why the tasks of a volume wait for a restore, and what a user can do.

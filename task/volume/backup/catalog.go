@@ -2,9 +2,13 @@ package backup
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
+	"time"
 
+	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/moments"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 )
@@ -42,5 +46,40 @@ func openInCluster(ctx context.Context, store Store, o Options) (*Repository, er
 	if err != nil {
 		return nil, err
 	}
-	return openWithKeys(ctx, cluster, Options{Volume: o.Volume, Passphrase: catalog.DataKey(), RandomKey: true, ClusterID: o.ClusterID, History: o.History})
+	r, err := openWithKeys(ctx, cluster, Options{Volume: o.Volume, Passphrase: catalog.DataKey(), RandomKey: true, ClusterID: o.ClusterID, History: o.History})
+	if err != nil {
+		return nil, err
+	}
+	r.catalog = catalog
+	return r, nil
+}
+
+// hasMoments reports whether a target has a continuous backup. It needs no key.
+func hasMoments(ctx context.Context, store Store) (bool, error) {
+	objects, err := store.List(ctx, path.Join(ClusterFolder, CatalogName, momentFolder))
+	return len(objects) > 0, err
+}
+
+// ContentsLabel describes a full backup in the catalog, in the format of moments.Moment.Contents.
+const ContentsLabel = "contents"
+
+// savedData is what the reader of one volume needs of backups.Data.
+type savedData struct {
+	Name, Snapshot string
+	At             time.Time
+	Size           api.DataSize
+	HostPath, File string
+	IsEarlier      bool
+}
+
+// findSavedData returns a volume's entry in the description of a full backup or a moment, or the zero value.
+func findSavedData(description []byte, volume string) (savedData, error) {
+	var all struct{ Data []savedData }
+	err := json.Unmarshal(description, &all)
+	for _, data := range all.Data {
+		if data.Name == volume {
+			return data, err
+		}
+	}
+	return savedData{}, err
 }

@@ -92,13 +92,15 @@ type Repository struct {
 	isOurs          bool // true if this cluster owns the repository; otherwise nothing is written, not even locks
 	packSize        int
 	heldInGroup     []Snapshot // see HoldingWith
+	// catalog is set if the repository was opened through the catalog of the cluster's full backups.
+	catalog *Repository
 }
 
 // Open opens a backup repository. Deriving a key from the passphrase needs 256 MiB of memory for about a second.
-// If a volume has no repository of its own, a reader gets the one that it has among the cluster's full backups.
+// If a volume has no repository of its own with that passphrase, a reader gets the one that it has among the cluster's full backups.
 func Open(ctx context.Context, store Store, o Options) (*Repository, error) {
 	r, err := openWithKeys(ctx, store, o)
-	if !errors.Is(err, ErrNoRepository) || o.Write || o.RandomKey {
+	if !errors.Is(err, ErrNoRepository) && !errors.Is(err, ErrPassphrase) || o.Write || o.RandomKey {
 		return r, err
 	}
 	r, clusterErr := openInCluster(ctx, store, o)
