@@ -79,3 +79,9 @@ func ReadBackupTarget(in Input, url string) (api.BackupTarget, error) {
 	}
 	return t, nil
 }
+
+// AtFlag returns the flag --at, whose value health.ParseAt reads.
+func AtFlag() *flags.Flag {
+	return flags.Text("at", "", `Use the last backup or moment up to this time, such as "2026-05-17 14:00" (UTC), `+
+		`"2026-05-17 16:00 +02:00" or 2d (ago), or the one with this ID`)
+}

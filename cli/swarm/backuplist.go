@@ -43,18 +43,31 @@ func runBackupList(ctx context.Context, cli *command.CLI, in command.Input) erro
 	if hasSeveralHistories || command.IsInteractive(cli.Out) {
 		table.Default += "\t{{.History}}"
 	}
+	isContinuous := slices.ContainsFunc(all, func(b api.FullBackup) bool { return b.Timeline != nil })
+	var timelines format.Page
 	for _, b := range all {
+		status, raw := health.DescribeBackup(&b), format.Raw{"History": b.History, "Own": b.Own}
+		if isContinuous {
+			raw["Timeline"] = b.Timeline
+		}
+		if b.Timeline != nil {
+			status = "newest moment, " + status
+			describeTimeline(&timelines, "in history "+b.History, *b.Timeline)
+		}
 		table.Rows = append(table.Rows, format.Row{
 			"ID":      b.ID,
-			"Saved":   b.At.UTC().Format(time.DateTime),
+			"Saved":   health.TimeToCopy(b.ID, b.At).Format(time.DateTime),
 			"Stacks":  strings.Join(b.Stacks, ", "),
 			"Size":    size(b.Bytes),
-			"Status":  health.DescribeBackup(&b),
+			"Status":  status,
 			"History": health.DescribeHistory(&b),
-			"Raw":     format.Raw{"History": b.History, "Own": b.Own},
+			"Raw":     raw,
 		})
 	}
-	return cli.PrintTable(table, in.Text("format"))
+	if err := cli.PrintTable(table, in.Text("format")); err != nil || in.Changed("format") {
+		return err
+	}
+	return timelines.Flush(cli.Out)
 }
 
 func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error {
@@ -74,6 +87,8 @@ func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error 
 	if hasStackTable || slices.ContainsFunc(all, func(s api.FullBackupStatus) bool { return s.Verification != nil }) {
 		table.Default += "\t{{.Verified}}"
 	}
+	isContinuous := slices.ContainsFunc(all, func(s api.FullBackupStatus) bool { return s.Continuous != nil })
+	var timelines format.Page
 	for _, s := range all {
 		row := format.Row{"Target": s.Target, "Every": "", "Keep": s.Keep.String(), "Complete": "never", "Status": targetState(s)}
 		verified := summarizeVerification(s.Verification)
@@ -83,7 +98,15 @@ func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error 
 			}
 		}
 		row["Verified"] = verified
-		row["Raw"] = format.Raw{"Verification": s.Verification}
+		raw := format.Raw{"Verification": s.Verification}
+		if isContinuous {
+			raw["Continuous"] = s.Continuous
+		}
+		row["Raw"] = raw
+		if s.Continuous != nil {
+			describeTimeline(&timelines, "to "+s.Target, s.Continuous.Timeline)
+			describeContinuous(&timelines, s.Continuous)
+		}
 		if s.Every > 0 {
 			row["Every"] = format.Interval(s.Every)
 		}
@@ -92,10 +115,15 @@ func listTargets(ctx context.Context, cli *command.CLI, in command.Input) error 
 		}
 		table.Rows = append(table.Rows, row)
 	}
-	if err := cli.PrintTable(table, in.Text("format")); err != nil || !hasStackTable {
+	if err := cli.PrintTable(table, in.Text("format")); err != nil || in.Changed("format") {
 		return err
 	}
-	return listVerifiedStacks(cli, all)
+	if hasStackTable {
+		if err := listVerifiedStacks(cli, all); err != nil {
+			return err
+		}
+	}
+	return timelines.Flush(cli.Out)
 }
 
 func targetState(s api.FullBackupStatus) string {

@@ -6,6 +6,8 @@ import "github.com/shoal-cluster/shoal/cli/command"
 var (
 	backupSaveExamples = []command.Example{
 		{Purpose: "Back up everything, now and every day", Command: "shoal backup save --all --every 1d s3://example-backups/shoal"},
+		{Purpose: "Also store all changes, to restore any moment", Command: "shoal backup save --all --every 1d --continuous s3://example-backups/shoal"},
+		{Purpose: "Keep the moments for a week", Command: "shoal backup save --all --every 1d --continuous --keep-continuous 7d /mnt/backups"},
 		{Purpose: "Choose which backups are kept", Command: "shoal backup save --all --keep-daily 14 --keep-monthly 12 /mnt/backups"},
 		{Purpose: "Save only the cluster's state to a file", Command: "shoal backup save cluster.backup"},
 	}
@@ -19,6 +21,7 @@ var (
 	backupRestoreExamples = []command.Example{
 		{Purpose: "Bring back everything on a new server", Command: "shoal backup restore s3://example-backups/shoal"},
 		{Purpose: "Return one stack to the backup of two days ago", Command: "shoal backup restore --stack shop --at 2d --force /mnt/backups"},
+		{Purpose: "Copy a stack as it was at one moment", Command: "shoal backup restore --stack shop --at '2027-01-05 14:32 +01:00' --as before /mnt/backups"},
 		{Purpose: "Rehearse with an isolated copy", Command: "shoal backup restore --stack shop --as shop-test /mnt/backups"},
 	}
 	unlockExamples = []command.Example{

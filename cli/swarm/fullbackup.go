@@ -163,7 +163,10 @@ func saveAll(ctx context.Context, cli *command.CLI, in command.Input, result *co
 	if err != nil {
 		return err
 	}
-	return showSaved(cli, status, result)
+	if err := showSaved(cli, status, result); err != nil || !r.IsContinuous() {
+		return err
+	}
+	return awaitContinuous(ctx, cli, status.Target)
 }
 
 func stopSchedule(ctx context.Context, cli *command.CLI, in command.Input) error {

@@ -16,8 +16,10 @@ import (
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
+	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/cluster/lib/lazyregexp"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func restoreFlags() flags.Set {
@@ -25,7 +27,7 @@ func restoreFlags() flags.Set {
 		flags.Text("stack", "", "Restore only this stack, into the running cluster"),
 		flags.Text("as", "", "Restore the stack as an isolated copy with this name"),
 		flags.List("allow", "", "Allow the copy its routes, ports, schedules or outbound connections"),
-		flags.Text("at", "", `Restore the last backup up to this time, such as "2026-05-17 14:00" (UTC) or 2d (ago), or the backup with this ID`),
+		command.AtFlag(),
 		flags.Text("history", "", `Restore from the history with this ID, if several clusters have saved backups (see "shoal backup ls TARGET")`),
 		flags.Bool("dry-run", "", "Show which volumes and services would be replaced, and change nothing"),
 		command.ResultFormatFlag(),
@@ -35,28 +37,6 @@ func restoreFlags() flags.Set {
 		flags.Bool("force", "f", "Restore even if the cluster in the backup is running, and take over its nodes; with --stack, replace the stack"),
 		flags.Var("listen-addr", "", "node-addr", `Listen address (format: "<ip|interface>[:port]")`, command.NodeAddress).WithDefault(command.DefaultListenAddr),
 	)
-}
-
-var backupID = lazyregexp.New(`^[0-9]+-[0-9a-f]{8}$`)
-
-// parseAt reads the value of --at. A time without seconds, or a date, includes all of that minute or day.
-func parseAt(text string, now time.Time) (at time.Time, id string, _ error) {
-	if ago, err := flags.ParseSpan(text); err == nil {
-		return now.Add(-ago), "", nil
-	}
-	if at, err := time.Parse(time.RFC3339, text); err == nil {
-		return at, "", nil
-	}
-	plain := strings.Replace(strings.TrimSuffix(text, " UTC"), "T", " ", 1)
-	for layout, span := range map[string]time.Duration{time.DateTime: time.Second, "2006-01-02 15:04": time.Minute, time.DateOnly: 24 * time.Hour} {
-		if at, err := time.Parse(layout, plain); err == nil {
-			return at.Add(span - time.Second), "", nil
-		}
-	}
-	if backupID().MatchString(text) {
-		return at, text, nil
-	}
-	return at, "", fmt.Errorf(`--at %q: must be a time in UTC such as "2026-05-17 14:00", an age such as 2d, or an ID from "shoal backup ls TARGET"`, text)
 }
 
 func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInCluster bool, result *restoreResult) (err error) {
@@ -72,7 +52,7 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 		return errors.New(`--history is empty: name an ID from "shoal backup ls TARGET"`)
 	}
 	if in.Changed("at") {
-		if r.At, r.Backup, err = parseAt(in.Text("at"), time.Now()); err != nil {
+		if r.At, r.Backup, err = health.ParseAt(in.Text("at"), time.Now()); err != nil {
 			return err
 		}
 	}
@@ -82,20 +62,11 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 	if in.Bool("dry-run") {
 		return planRestore(ctx, cli, r, isInCluster, result)
 	}
-	var status api.RestoreStatus
-	if isInCluster {
-		status, err = cli.Cluster().StartRestore(ctx, r)
-	}
-	if !isInCluster || api.ReasonOf(err).Code == api.ReasonClusterEmpty {
-		status, err = cli.Cluster().RestoreCluster(ctx, restoreParams(in), r)
-	}
+	status, planNotes, err := startRestore(ctx, cli, restoreParams(in), r, isInCluster)
 	if err != nil {
 		return suggestAddress(err)
 	}
-	fmt.Fprintf(cli.Err, "Restoring backup %s of %s UTC\n", status.Backup, status.SavedAt.UTC().Format(time.DateTime))
-	for _, v := range status.Volumes {
-		_, _ = fmt.Fprintln(cli.Err, "  "+describeRestoredVolume(v))
-	}
+	status.Notes = withNotes(planNotes, status.Notes)
 	result.set(status)
 	id := status.ID
 	err = watchProgress(ctx, cli, "The restore continues in the background: repeat the command to wait for it.", func() (api.Progress, bool, error) {
@@ -105,11 +76,55 @@ func restoreAll(ctx context.Context, cli *command.CLI, in command.Input, isInClu
 	if err != nil {
 		return err
 	}
+	status.Notes = withNotes(planNotes, status.Notes)
 	result.set(status)
 	if l := cli.Login(); l != nil && r.Stack == "" && len(status.Problems) == 0 {
 		_ = l.FinishRestore(time.Now()) // After a failure, the record only expires later.
 	}
 	return showRestore(ctx, cli, r, status)
+}
+
+// startRestore shows the backup or the moment that a request selects, and then starts to restore exactly that one. It also
+// returns the notes of the plan, because a request with an ID gets no notes about the choice.
+func startRestore(
+	ctx context.Context, cli *command.CLI, params endpoint.RestoreParams, r api.RestoreRequest, isInCluster bool,
+) (status api.RestoreStatus, planNotes []string, err error) {
+	plan, planErr := readPlan(ctx, cli.Cluster(), r, isInCluster)
+	// A restore of this cluster that has just ended has no plan, but a repeated command gets its result.
+	mayBeRepetition := isInCluster && r.Stack == ""
+	if planErr != nil && !mayBeRepetition {
+		return status, nil, planErr
+	}
+	r.Backup = cmp.Or(plan.Backup, r.Backup)
+	isAnnounced := planErr == nil && (r.Force || !plan.NeedsForce)
+	if isAnnounced {
+		announceRestore(cli, plan.Backup, plan.SavedAt, plan.Volumes)
+	}
+	if isInCluster {
+		status, err = cli.Cluster().StartRestore(ctx, r)
+	}
+	if !isInCluster || api.ReasonOf(err).Code == api.ReasonClusterEmpty {
+		if planErr != nil {
+			return status, nil, planErr
+		}
+		status, err = cli.Cluster().RestoreCluster(ctx, params, r)
+	}
+	if err == nil && !isAnnounced {
+		announceRestore(cli, status.Backup, status.SavedAt, status.Volumes)
+	}
+	return status, plan.Notes, err
+}
+
+func announceRestore(cli *command.CLI, id string, at time.Time, volumes []api.RestoredVolume) {
+	_, _ = fmt.Fprintln(cli.Err, "Restoring "+health.NameBackupIn(id, at, time.Local))
+	for _, v := range volumes {
+		_, _ = fmt.Fprintln(cli.Err, "  "+describeRestoredVolume(id, v))
+	}
+}
+
+// withNotes returns the notes of a plan, followed by the other notes of its restore.
+func withNotes(planned, notes []string) []string {
+	return slices.Concat(planned, slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return slices.Contains(planned, note) }))
 }
 
 func showRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, s api.RestoreStatus) error {

@@ -7,33 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 )
-
-func TestParseAt(t *testing.T) {
-	now := time.Date(2026, 5, 17, 12, 0, 0, 0, time.UTC)
-	for text, want := range map[string]string{
-		"2d":                        "2026-05-15 12:00:00",
-		"2026-05-01":                "2026-05-01 23:59:59",
-		"2026-05-01 14:30":          "2026-05-01 14:30:59",
-		"2026-05-01 14:30:10 UTC":   "2026-05-01 14:30:10",
-		"2026-05-01T14:30:10+02:00": "2026-05-01 12:30:10",
-		"12-3fa9c1d0":               "12-3fa9c1d0",
-		"yesterday":                 "",
-	} {
-		at, got, err := parseAt(text, now)
-		if !at.IsZero() {
-			got = at.UTC().Format(time.DateTime)
-		}
-		if got != want || (err != nil) != (want == "") {
-			t.Errorf("%q is read as %q with the error %v, want %q", text, got, err, want)
-		}
-	}
-}
 
 func TestHostNamesOfRoutes(t *testing.T) {
 	routes := []api.HTTPRoute{

@@ -8,7 +8,9 @@ import (
 
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/client"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // restoreResult is what "backup restore" prints with --format.
@@ -43,23 +45,27 @@ func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	})
 }
 
-// planRestore prints what a restore would do.
-func planRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, isInCluster bool, result *restoreResult) (err error) {
-	var plan api.RestorePlan
+func readPlan(ctx context.Context, cluster *client.Client, r api.RestoreRequest, isInCluster bool) (plan api.RestorePlan, err error) {
 	if isInCluster {
-		plan, err = cli.Cluster().PlanRestore(ctx, r)
+		plan, err = cluster.PlanRestore(ctx, r)
 	}
 	if !isInCluster || api.ReasonOf(err).Code == api.ReasonClusterEmpty {
-		plan, err = cli.Cluster().PlanClusterRestore(ctx, r)
+		plan, err = cluster.PlanClusterRestore(ctx, r)
 	}
+	return plan, err
+}
+
+// planRestore prints what a restore would do.
+func planRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, isInCluster bool, result *restoreResult) error {
+	plan, err := readPlan(ctx, cli.Cluster(), r, isInCluster)
 	if err != nil {
 		return err
 	}
 	result.Status, result.RestorePlan = "planned", plan
 	var p format.Page
-	p.Line("Would restore backup %s of %s UTC", plan.Backup, plan.SavedAt.UTC().Format(time.DateTime))
+	p.Line("Would restore %s", health.NameBackupIn(plan.Backup, plan.SavedAt, time.Local))
 	for _, v := range plan.Volumes {
-		p.Line("  %s", describeRestoredVolume(v))
+		p.Line("  %s", describeRestoredVolume(plan.Backup, v))
 	}
 	list := func(what string, names []string) {
 		if len(names) > 0 {
@@ -82,13 +88,13 @@ func planRestore(ctx context.Context, cli *command.CLI, r api.RestoreRequest, is
 	return p.Flush(cli.Out)
 }
 
-func describeRestoredVolume(v api.RestoredVolume) string {
+func describeRestoredVolume(backupID string, v api.RestoredVolume) string {
 	text := fmt.Sprintf("volume %s (%s)", v.Name, size(v.Bytes))
 	if v.HostPath != "" {
 		text += " at " + v.HostPath
 	}
 	if !v.At.IsZero() {
-		text += ", with the writes until " + v.At.UTC().Format(time.DateTime) + " UTC"
+		text += ", with the writes until " + health.TimeToCopy(backupID, v.At).Format(time.DateTime) + " UTC"
 	}
 	switch {
 	case v.Replaces:

@@ -13,6 +13,8 @@ import (
 	"github.com/shoal-cluster/shoal/cli/command"
 	"github.com/shoal-cluster/shoal/cli/flags"
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
+	"github.com/shoal-cluster/shoal/task/volume/backup"
 )
 
 // exitIncomplete is the exit code of a command that could recover only part of a damaged backup.
@@ -114,7 +116,39 @@ func takeOverFlag() *flags.Flag {
 }
 
 func backupIDFlag() *flags.Flag {
-	return flags.Text("backup", "", "ID of the backup (defaults to the latest backup)")
+	return flags.Text("backup", "", "ID of the backup (defaults to the latest backup or moment)")
+}
+
+// readWanted returns the backup or the time that --backup or --at names.
+func readWanted(in command.Input) (w backup.Wanted, err error) {
+	switch {
+	case !in.Changed("at"):
+		w.ID = in.Text("backup")
+	case in.Changed("backup"):
+		err = errors.New("--at and --backup cannot be combined: each of them chooses the backup")
+	default:
+		w.At, w.ID, err = health.ParseAt(in.Text("at"), time.Now())
+	}
+	return w, err
+}
+
+// findAt asks the cluster for the backup or the moment that --at selects, and shows it. It returns the ID.
+func findAt(ctx context.Context, cli *command.CLI, r api.BackupRequest, w backup.Wanted) (string, error) {
+	r.Snapshot, r.At = w.ID, w.At
+	all, err := cli.Cluster().VolumeBackups(ctx, r.Source, r)
+	if err != nil {
+		return "", err
+	}
+	for _, s := range slices.Backward(all) {
+		if s.ID != cmp.Or(w.ID, s.ID) {
+			continue
+		}
+		if !s.At.IsZero() { // The restore reports a damaged backup.
+			_, err = fmt.Fprintln(cli.Err, "Using "+health.NameBackupIn(s.ID, s.At, time.Local))
+		}
+		return s.ID, err
+	}
+	return "", fmt.Errorf(`volume %s has no backup or moment %q: see "shoal volume backups %[1]s" and "shoal backup ls"`, r.Source, w.ID)
 }
 
 func partialFlag() *flags.Flag {
@@ -124,6 +158,7 @@ func partialFlag() *flags.Flag {
 func restoreFlags() flags.Set {
 	return command.BackupTargetFlags(
 		backupIDFlag(),
+		command.AtFlag(),
 		onlyFlag(),
 		excludeFlag(),
 		partialFlag(),
@@ -231,13 +266,22 @@ func splitRestoreArgs(args []string) (others, rest []string) {
 func runRestore(ctx context.Context, cli *command.CLI, in command.Input) error {
 	others, args := splitRestoreArgs(in.Args)
 	in.Args = args
+	wanted, err := readWanted(in)
+	if err != nil {
+		return err
+	}
 	r, err := groupRequest(cli, in, false)
 	if err != nil {
 		return err
 	}
-	r.Source, r.Snapshot, r.Node, r.Force, r.Limit = in.Args[0], in.Text("backup"), in.Text("node"), in.Bool("force"), flags.Get[uint64](in.Set, "limit")
+	r.Source, r.Snapshot, r.Node, r.Force, r.Limit = in.Args[0], wanted.ID, in.Text("node"), in.Bool("force"), flags.Get[uint64](in.Set, "limit")
 	r.Partial = in.Bool("partial")
 	r.With = others
+	if in.Changed("at") {
+		if r.Snapshot, err = findAt(ctx, cli, r, wanted); err != nil {
+			return err
+		}
+	}
 	name := cmp.Or(in.Text("to"), r.Source)
 	return replaceData(ctx, cli, in, func(isDryRun bool) (api.Started, error) {
 		r.DryRun = isDryRun

@@ -1,7 +1,6 @@
 package volume
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
+	"github.com/shoal-cluster/shoal/service/health"
 	"github.com/shoal-cluster/shoal/task/volume/backup"
 	"github.com/shoal-cluster/shoal/task/volume/target"
 	"github.com/shoal-cluster/shoal/task/volume/tree"
@@ -28,6 +28,7 @@ var volumeTargetPaths = command.Arity{Min: 2, Max: -1}
 func filesFlags() flags.Set {
 	return command.BackupTargetFlags(
 		backupIDFlag(),
+		command.AtFlag(),
 		flags.Bool("damaged", "", "Read all data in the backup, and list only the files that cannot be restored"),
 		flags.Text("format", "", format.Usage),
 		command.NoTruncFlag(),
@@ -36,7 +37,13 @@ func filesFlags() flags.Set {
 }
 
 func extractFlags() flags.Set {
-	return command.BackupTargetFlags(backupIDFlag(), flags.Text("output", "o", "Directory to write to; it must be empty or not exist"), partialFlag(), limitFlag())
+	return command.BackupTargetFlags(
+		backupIDFlag(),
+		command.AtFlag(),
+		flags.Text("output", "o", "Directory to write to; it must be empty or not exist"),
+		partialFlag(),
+		limitFlag(),
+	)
 }
 
 // withRepository opens a volume's backup repository for reading, and passes the repository to the use callback.
@@ -87,19 +94,36 @@ func asReceived(passphrase string) string { return string([]rune(passphrase)) }
 
 func listLocally(ctx context.Context, name string, plan api.BackupPlan) (all []api.VolumeSnapshot, err error) {
 	err = withRepository(ctx, name, plan, func(repository *backup.Repository) error {
-		list, err := repository.List(ctx)
-		all = list.DescribeAll()
+		all, err = repository.DescribeWith(ctx, backup.Wanted{})
 		return err
 	})
 	return all, err
 }
 
-// warnAboutChoice warns if a backup is far smaller than earlier ones, or may be from the wrong cluster.
-func warnAboutChoice(ctx context.Context, cli *command.CLI, repository *backup.Repository, s backup.Snapshot) {
-	list, err := repository.List(ctx)
+// withChoice passes the backup or the moment that a command names to the use callback.
+func withChoice(ctx context.Context, cli *command.CLI, in command.Input, use func(backup.Choice) error) error {
+	wanted, err := readWanted(in)
 	if err != nil {
-		cli.Warnf("cannot compare the backup with earlier ones: %v", err)
+		return err
 	}
+	r, err := request(cli, in, false)
+	if err != nil {
+		return err
+	}
+	return withRepository(ctx, in.Args[0], r.BackupPlan, func(repository *backup.Repository) error {
+		chosen, err := repository.Choose(ctx, wanted)
+		if err != nil {
+			return err
+		}
+		if s := chosen.Shown; in.Changed("at") && !s.Time.IsZero() {
+			_, _ = fmt.Fprintln(cli.Err, "Using "+health.NameBackupIn(s.ID, s.Time, time.Local))
+		}
+		return use(chosen)
+	})
+}
+
+// warnAboutChoice warns if a backup is far smaller than earlier ones, or may be from the wrong cluster.
+func warnAboutChoice(cli *command.CLI, list backup.Listing, s backup.Snapshot) {
 	if list.Ambiguity != nil {
 		cli.Warnf("%v; --backup chooses a backup.", list.Ambiguity)
 	}
@@ -109,30 +133,25 @@ func warnAboutChoice(ctx context.Context, cli *command.CLI, repository *backup.R
 }
 
 func runBackupFiles(ctx context.Context, cli *command.CLI, in command.Input) error {
-	r, err := request(cli, in, false)
-	if err != nil {
-		return err
-	}
-	id := cmp.Or(in.Text("backup"), backup.Latest)
 	options := backup.ReadOptions{Paths: in.Args[2:], Partial: true}
-	return withRepository(ctx, in.Args[0], r.BackupPlan, func(repository *backup.Repository) error {
+	return withChoice(ctx, cli, in, func(chosen backup.Choice) error {
 		if in.Bool("damaged") {
-			return listDamaged(ctx, cli, in, repository, id, options)
+			return listDamaged(ctx, cli, in, chosen, options)
 		}
-		s, files, damage, err := repository.Files(ctx, id, options)
+		s, files, damage, err := chosen.Repository.Files(ctx, chosen.ID, options)
 		if err != nil {
 			return err
 		}
-		warnAboutChoice(ctx, cli, repository, s)
+		warnAboutChoice(cli, chosen.Listing, s)
 		if err := cli.PrintTable(fileTable(files), command.ListFormat(in, "{{.Path}}")); err != nil {
 			return err
 		}
-		return incomplete(s, damage)
+		return incomplete(chosen.Named(s), damage)
 	})
 }
 
-func listDamaged(ctx context.Context, cli *command.CLI, in command.Input, repository *backup.Repository, id string, options backup.ReadOptions) error {
-	s, stats, err := repository.Verify(ctx, id, options)
+func listDamaged(ctx context.Context, cli *command.CLI, in command.Input, chosen backup.Choice, options backup.ReadOptions) error {
+	s, stats, err := chosen.Repository.Verify(ctx, chosen.ID, options)
 	if err != nil {
 		return err
 	}
@@ -143,7 +162,7 @@ func listDamaged(ctx context.Context, cli *command.CLI, in command.Input, reposi
 	if err := cli.PrintTable(t, command.ListFormat(in, "{{.Path}}")); err != nil {
 		return err
 	}
-	return incomplete(s, stats.Damage)
+	return incomplete(chosen.Named(s), stats.Damage)
 }
 
 // incomplete returns the exit error for a command that could read only part of a backup, or nil if the backup
@@ -210,22 +229,19 @@ func runBackupExtract(ctx context.Context, cli *command.CLI, in command.Input) e
 	if dir == "" {
 		return errors.New("--output is missing: name the directory to extract the files into")
 	}
-	r, err := request(cli, in, false)
-	if err != nil {
-		return err
-	}
 	options := backup.ReadOptions{Paths: in.Args[2:], Partial: in.Bool("partial"), Limit: int64(flags.Get[uint64](in.Set, "limit"))}
-	return withRepository(ctx, in.Args[0], r.BackupPlan, func(repository *backup.Repository) error {
-		done, err := repository.Extract(ctx, cmp.Or(in.Text("backup"), backup.Latest), dir, options)
+	return withChoice(ctx, cli, in, func(chosen backup.Choice) error {
+		done, err := chosen.Repository.Extract(ctx, chosen.ID, dir, options)
 		if errors.Is(err, backup.ErrPartlyReadable) {
 			return fmt.Errorf("nothing was extracted: %w; add --partial to extract the rest, or choose another backup with --backup", err)
 		}
 		if err != nil {
 			return err
 		}
-		s := done.Snapshot
-		fmt.Fprintf(cli.Out, "Extracted %s (%s) from backup %s of %s to %s.\n", countFiles(done.Files), size(uint64(done.Stats.Processed)), s.ID, utc(s.Time), dir)
-		warnAboutChoice(ctx, cli, repository, s)
+		s := chosen.Named(done.Snapshot)
+		fmt.Fprintf(cli.Out, "Extracted %s (%s) from %s to %s.\n",
+			countFiles(done.Files), size(uint64(done.Stats.Processed)), health.NameBackup(s.ID, s.Time), dir)
+		warnAboutChoice(cli, chosen.Listing, done.Snapshot)
 		cli.Warn(extractionWarnings(done))
 		return incomplete(s, done.Stats.Damage)
 	})

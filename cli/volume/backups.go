@@ -14,6 +14,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/endpoint"
 	"github.com/shoal-cluster/shoal/cluster/lib/format"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 func listFlags() flags.Set {
@@ -131,13 +132,14 @@ func backupTable(all []api.VolumeSnapshot) format.Table {
 		t.Default += "\t{{.History}}"
 	}
 	for _, s := range all {
-		row := format.Row{"ID": s.ID, "Time": utc(s.At), "Size": size(s.Bytes), "Files": s.Files, "Added": size(s.Added), "Node": strings.Join(s.Nodes, ",")}
+		at := health.TimeToCopy(s.ID, s.At)
+		row := format.Row{"ID": s.ID, "Time": utc(at), "Size": size(s.Bytes), "Files": s.Files, "Added": size(s.Added), "Node": strings.Join(s.Nodes, ",")}
 		row["History"] = s.History
 		if s.OtherHistory {
 			row["History"] = s.History + " (another cluster)"
 		}
 		intact := func(value any) any { return format.If(!s.At.IsZero(), value) }
-		row["Raw"] = format.Raw{"CreatedAt": format.Timestamp(s.At), "SizeBytes": intact(s.Bytes), "Files": intact(s.Files), "AddedBytes": intact(s.Added)}
+		row["Raw"] = format.Raw{"CreatedAt": format.Timestamp(at), "SizeBytes": intact(s.Bytes), "Files": intact(s.Files), "AddedBytes": intact(s.Added)}
 		if s.At.IsZero() {
 			row["Time"] = "damaged"
 		}

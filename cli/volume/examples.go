@@ -14,6 +14,7 @@ var (
 	}
 	restoreExamples = []command.Example{
 		{Purpose: "Restore a backup into a new volume", Command: "shoal volume restore shop_data --backup 12-3fa9c1d0 --to shop_data_monday"},
+		{Purpose: "Restore the data of ten minutes ago into a new volume", Command: "shoal volume restore shop_data s3://bucket/shoal --at 10m --to before"},
 		{Purpose: "Replace the volume's data with the latest backup", Command: "shoal volume restore shop_data --force"},
 		{Purpose: "Restore the two volumes of a group to the same moment", Command: "shoal volume restore shop_data shop_wal s3://bucket/shoal --force"},
 	}
