@@ -44,6 +44,8 @@ type backupTargetRow struct {
 	api.FullBackupStatus
 	State    string
 	Problems []string
+	// Timeline is nil unless the target has a continuous backup.
+	Timeline *timeline
 }
 
 func backupTargets(v *visit) (any, error) {
@@ -64,6 +66,9 @@ func backupTargets(v *visit) (any, error) {
 				row.Problems = append(row.Problems, "old backups were not removed: "+o.PruneProblem)
 			}
 		}
+		if s.Continuous != nil {
+			row.Timeline = newTimeline(s.Continuous, time.Now())
+		}
 		rows = append(rows, row)
 	}
 	return rows, err
@@ -80,10 +85,26 @@ func planFullBackup(_ *visit, c *confirmation) error {
 	return nil
 }
 
+// readAt reads the field that stands for --at, which may be empty.
+func readAt(text string) (at time.Time, id string, _ error) {
+	if strings.TrimSpace(text) == "" {
+		return at, "", nil
+	}
+	return health.ParseAt(text, time.Now())
+}
+
 func planStackRestore(v *visit, c *confirmation) error {
-	stack, source := c.Fields.Get("stack"), "the latest backup"
-	if id := c.Fields.Get("at"); id != "" {
+	stack, source := c.Fields.Get("stack"), "the latest backup or moment"
+	at, id, err := readAt(c.Fields.Get("at"))
+	switch {
+	case err != nil:
+		return err
+	case health.IsMomentID(id):
+		source = "moment " + id
+	case id != "":
 		source = "backup " + id
+	case !at.IsZero():
+		source = "the last backup or moment up to " + at.Format(time.DateTime) + " UTC"
 	}
 	c.Command += flagsOf(c.Fields, "at", "as")
 	if name := strings.TrimSpace(c.Fields.Get("as")); name != "" {
@@ -127,8 +148,13 @@ func endFullBackups(ctx context.Context, o *operation) error {
 func listFullBackups(ctx context.Context, o *operation) error {
 	all, err := o.Cluster.FullBackups(ctx, o.fullBackupAccess())
 	for _, b := range slices.Backward(all) {
-		o.print(fmt.Sprintf("%s of %s UTC, %s, history %s, stacks: %s; %s", b.ID, b.At.UTC().Format(time.DateTime), size(float64(b.Bytes)),
-			health.DescribeHistory(&b), cmp.Or(strings.Join(b.Stacks, ", "), "none"), health.DescribeBackup(&b)))
+		o.print(fmt.Sprintf("%s of %s UTC, %s, history %s, stacks: %s; %s", b.ID, health.TimeToCopy(b.ID, b.At).Format(time.DateTime),
+			size(float64(b.Bytes)), health.DescribeHistory(&b), cmp.Or(strings.Join(b.Stacks, ", "), "none"), health.DescribeBackup(&b)))
+		if b.Timeline != nil {
+			for _, e := range slices.Backward(health.TimelineEntries(*b.Timeline)) {
+				o.print("  " + e.Time() + " UTC: " + e.Event)
+			}
+		}
 	}
 	if len(all) == 0 {
 		return o.report("The target has no finished backup.", err)
@@ -140,9 +166,14 @@ func listFullBackups(ctx context.Context, o *operation) error {
 const restoreWait = 20 * time.Second
 
 func restoreStack(ctx context.Context, o *operation) error {
+	at, id, err := readAt(o.field("at"))
+	if err != nil {
+		return err
+	}
 	status, err := o.Cluster.StartRestore(ctx, api.RestoreRequest{
 		FullBackupAccess: o.fullBackupAccess(),
-		Backup:           o.field("at"),
+		Backup:           id,
+		At:               at,
 		Stack:            o.field("stack"),
 		As:               o.field("as"),
 		Force:            o.field("as") == "",
@@ -150,9 +181,9 @@ func restoreStack(ctx context.Context, o *operation) error {
 	if err != nil {
 		return err
 	}
-	o.print("Restoring backup " + status.Backup + " of " + status.SavedAt.UTC().Format(time.DateTime) + " UTC.")
+	o.print("Restoring " + health.NameBackup(status.Backup, status.SavedAt) + ".")
 	for _, v := range status.Volumes {
-		o.print("Volume " + v.Name + " gets the writes until " + v.At.UTC().Format(time.DateTime) + " UTC.")
+		o.print("Volume " + v.Name + " gets the writes until " + health.TimeToCopy(status.Backup, v.At).Format(time.DateTime) + " UTC.")
 	}
 	for began := time.Now(); status.Phase != api.RestoreEnded; {
 		if time.Since(began) > restoreWait || !notify.Sleep(ctx, time.Second/4) {
