@@ -53,7 +53,7 @@ type Forecast struct {
 type DataLoss struct {
 	// Data names the data, as in "volume shop_uploads".
 	Data string
-	// All is true if no other node has the data. Otherwise, Writes is the longest span of writes that would be lost.
+	// All is true if no other node has the data. Writes is the longest span that a volume replica, or else a continuous backup, would lose.
 	All    bool          `json:",omitempty"`
 	Writes time.Duration `json:",omitempty"`
 }

@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // backup warns if the last cluster backup is older than the configured backup interval.
 func (f *findings) backup(b Backup, now time.Time) {
 	for _, s := range b.Targets {
 		f.fullBackups(s, now)
+		f.continuousBackup(s, now)
 		f.verifications(s, now)
 	}
 	const todo = `run "shoal backup save --all TARGET" to save a backup, and find out why the regular backup did not run`
@@ -22,6 +24,28 @@ func (f *findings) backup(b Backup, now time.Time) {
 		f.warn(CheckBackup, "cluster", "was last backed up "+formatDuration(age)+" ago, but should be backed up every "+formatDuration(b.Every), todo)
 	default:
 		f.ok(CheckBackup, "cluster", "was backed up "+formatDuration(age)+" ago")
+	}
+}
+
+// continuousBackup warns about gaps, and about volumes whose changes are stored less often than usual.
+func (f *findings) continuousBackup(s api.FullBackupStatus, now time.Time) {
+	c := s.Continuous
+	if c == nil {
+		return
+	}
+	problems := health.ContinuousProblems(c, now)
+	for _, p := range problems {
+		f.warn(CheckBackup, s.Target, oneLine(p.String()), `fix the cause, and the backup continues automatically; "shoal backup ls" shows its timeline`)
+	}
+	for _, slow := range c.Slow {
+		f.warn(CheckBackup, s.Target, oneLine(health.DescribeSlow(slow)), "expect to lose the writes of that time with the server, or remove the cause")
+	}
+	switch {
+	case len(problems) > 0:
+	case c.Timeline.Until.IsZero() || len(c.Timeline.OpenGaps()) > 0:
+		f.ok(CheckBackup, s.Target, "the continuous backup is storing the first copy of new data")
+	default:
+		f.ok(CheckBackup, s.Target, "the continuous backup is up to date, and covers the last "+formatDuration(now.Sub(c.Timeline.Since).Round(time.Second)))
 	}
 }
 

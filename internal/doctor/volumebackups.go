@@ -18,7 +18,7 @@ func (f *findings) volumeBackups(v api.VolumeStatus, now time.Time) {
 			to = " to " + b.Target
 			args += " " + b.Target
 		}
-		isStale := b.Every == 0 && now.Sub(v.LastBackup()) > api.RecentBackup && len(v.Services) > 0
+		isStale := b.Every == 0 && min(now.Sub(v.LastBackup()), now.Sub(v.FullBackupAt)) > api.RecentBackup && len(v.Services) > 0
 		switch {
 		case b.Problem != "":
 			f.warn(CheckVolumes, v.Name, "the volume's last backup"+to+" failed: "+oneLine(b.Problem), `fix the cause, then retry with "shoal volume backup `+

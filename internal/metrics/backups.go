@@ -3,8 +3,10 @@ package metrics
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // distinctTargets returns one target for each URL, because a repeated series fails the whole scrape. Two S3 servers can
@@ -44,11 +46,11 @@ func (s sink) backupTarget(t api.FullBackupStatus) {
 
 // backupsOf returns the status of each target that has a volume's own backups, or full backups with the volume. If a
 // target has both, the volume's own schedule counts.
-func backupsOf(v api.VolumeStatus, targets []*api.FullBackupTarget) []api.BackupStatus {
+func backupsOf(v api.VolumeStatus, targets []*api.FullBackupTarget, now time.Time) []api.BackupStatus {
 	all := slices.Clone(v.Backups)
 	for _, t := range targets {
-		at, isSaved := t.Data[v.Name]
-		if !isSaved {
+		at, _ := health.StoredUntil(t, &v, now)
+		if at.IsZero() {
 			continue
 		}
 		full := api.BackupStatus{Target: t.Plan.Target.URL, Every: t.Plan.Every, At: at}

@@ -21,7 +21,9 @@ func someBackupTargets() []*api.FullBackupTarget {
 	daily.Verification.Results.Stacks = []api.StackVerification{{Stack: "shop", Result: api.VerifyFailed, PassedAt: at, Duration: time.Minute}}
 	sameURL := &api.FullBackupTarget{Outcome: &api.FullBackupOutcome{}}
 	sameURL.Plan.Target.URL = "s3://b"
-	return []*api.FullBackupTarget{sameURL, daily}
+	continuous := &api.FullBackupTarget{Continuous: &api.ContinuousStatus{CheckedAt: time.Now().Add(time.Hour), Timeline: api.Timeline{Since: at, Until: at}}}
+	continuous.Plan.Target.URL = "/continuous"
+	return []*api.FullBackupTarget{sameURL, daily, continuous}
 }
 
 func TestFullBackups(t *testing.T) {
@@ -40,5 +42,15 @@ func TestFullBackups(t *testing.T) {
 		if !strings.Contains(text, "\n"+want+"\n") {
 			t.Errorf("%s is missing", want)
 		}
+	}
+}
+
+func TestContinuousBackup(t *testing.T) {
+	text, _ := scrape(t, all, "")
+	if want := `shoal_volume_backup_lag_seconds{target="/continuous",volume="db"} 15`; !strings.Contains(text, "\n"+want+"\n") {
+		t.Errorf("%s is missing", want)
+	}
+	if strings.Contains(text, `shoal_volume_backup_lag_seconds{target="s3://b"`) {
+		t.Error("a target without a continuous backup has a lag")
 	}
 }

@@ -29,7 +29,14 @@ func (s sink) volume(v api.VolumeStatus, targets []*api.FullBackupTarget) {
 				c.Lag.Seconds(), "replica", c.Node)
 		}
 	}
-	for _, b := range backupsOf(v, targets) {
+	now := time.Now()
+	for _, t := range targets {
+		if until, _ := health.StoredUntil(t, &v, now); t.Continuous != nil && !until.IsZero() {
+			gauge("shoal_volume_backup_lag_seconds", "Span of writes that a restore from a continuous backup may lose.",
+				now.Sub(until).Seconds(), "target", t.Plan.Target.URL)
+		}
+	}
+	for _, b := range backupsOf(v, targets, now) {
 		gauge("shoal_volume_backup_timestamp_seconds", "Time of a volume's last backup.", unixSeconds(b.At), "target", b.Target)
 		if b.Every > 0 {
 			gauge("shoal_volume_backup_interval_seconds", "Time between scheduled backups.", b.Every.Seconds(), "target", b.Target)

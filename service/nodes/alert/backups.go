@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // These alert kinds are separate from kindBackup, so that a long-running backup alert does not hide a new
@@ -97,6 +98,28 @@ func (f facts) fullBackupConditions(s api.FullBackupStatus) (all []condition) {
 	}
 	if o.PruneProblem != "" {
 		add(kindBackupPrune, "old backups at "+s.Target+" cannot be removed", o.PruneProblem)
+	}
+	return append(all, f.continuousConditions(s)...)
+}
+
+// continuousConditions returns the alert conditions for the continuous backup at a target. Each has its own name, so that
+// neither a failing schedule nor the gap of another application hides it.
+func (f facts) continuousConditions(s api.FullBackupStatus) (all []condition) {
+	for _, p := range health.ContinuousProblems(s.Continuous, f.now) {
+		c := condition{lingers: p.IsBrief}
+		about := "problem"
+		switch {
+		case p.IsStale:
+			about = "not running"
+			c.grace = api.ContinuousStatusEvery // A new leader needs a moment to continue the backup.
+		case p.Gap != nil && len(p.Gap.Volumes) > 0:
+			about = "gap of " + p.Gap.Volumes[0]
+			c.stacks = p.Gap.Stacks
+		case p.Gap != nil:
+			about = "gap"
+		}
+		c.Alert = alert(kindBackup, s.Target+" (continuous, "+about+")", "the continuous backup to "+s.Target+" "+p.State, p.Why, "backup ls")
+		all = append(all, c)
 	}
 	return all
 }

@@ -50,3 +50,33 @@ func TestFailingTargetDoesNotHideAnother(t *testing.T) {
 		t.Errorf("the second failure sends no message: %+v follows %+v", both.Alert, one.Alert)
 	}
 }
+
+func TestAlertsOfAContinuousBackup(t *testing.T) {
+	now := time.Now()
+	status := &api.ContinuousStatus{CheckedAt: now}
+	conditions := func() []condition {
+		return facts{now: now}.fullBackupConditions(api.FullBackupStatus{Target: "/b", Every: time.Hour, DueFrom: now, Continuous: status})
+	}
+	status.Timeline.Gaps = []api.TimelineGap{
+		{From: now.Add(-time.Hour), To: now.Add(-time.Minute)},
+		{From: now.Add(-time.Hour), Volumes: []string{"new"}, IsFirstCopy: true},
+		{From: now.Add(-time.Minute), Volumes: []string{"db"}, Stacks: []string{"shop"}, Why: "no space"},
+		{From: now.Add(-59 * time.Second), Volumes: []string{"posts"}},
+	}
+	got := conditions()
+	if len(got) != 2 || got[0].lingers || got[0].Reason != "no space" || !slices.Equal(got[0].stacks, []string{"shop"}) || !got[1].lingers {
+		t.Errorf("got %+v, want an alert for shop, and none yet for the brief gap", got)
+	}
+
+	status.CheckedAt, status.Problem = now.Add(-time.Hour), "cannot prune"
+	subjects := map[subject]bool{}
+	for _, c := range conditions() {
+		subjects[subjectOf(c.Alert)] = true
+		if c.Kind != kindBackup {
+			t.Errorf("%+v has the wrong kind", c.Alert)
+		}
+	}
+	if len(subjects) != 4 {
+		t.Errorf("got %v, want two gaps, the problem and the stale status", subjects)
+	}
+}

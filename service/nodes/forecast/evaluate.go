@@ -80,6 +80,8 @@ func (o *outcome) lostVolumes(s *stack) (losses []endpoint.DataLoss) {
 		loss := endpoint.DataLoss{Data: describeData(u), All: !hasReplica}
 		if hasReplica {
 			loss.Writes = max(volumes.Lag(replica, o.now), time.Second) // Even an idle volume is replicated asynchronously.
+		} else {
+			loss.Writes = volumeapi.ContinuousLag(o.view, o.survey, u, o.now)
 		}
 		if hasReplica && !replica.Continuous {
 			loss.Writes = max(loss.Writes, g.Settings().CopyEvery) // The node may die just before the next transfer.

@@ -84,18 +84,26 @@ func describeOtherOutages(others []endpoint.Forecast) (parts []string) {
 }
 
 func describeLosses(losses []endpoint.DataLoss) (parts []string) {
-	var whole, recent []string
-	var longest time.Duration
+	var whole, backedUp, recent []string
+	var longestBackedUp, longest time.Duration
 	for _, loss := range losses {
-		if loss.All {
+		switch {
+		case loss.All && loss.Writes == 0:
 			whole = append(whole, loss.Data)
-		} else {
+		case loss.All:
+			backedUp = append(backedUp, loss.Data)
+			longestBackedUp = max(longestBackedUp, loss.Writes)
+		default:
 			recent = append(recent, loss.Data)
 			longest = max(longest, loss.Writes)
 		}
 	}
 	if len(whole) > 0 {
 		parts = append(parts, list(whole)+" would lose all data that is not in a backup")
+	}
+	if len(backedUp) > 0 {
+		parts = append(parts, list(backedUp)+" would need a restore from the continuous backup, and lose up to "+
+			roughly(longestBackedUp, math.Ceil)+" of writes if its target survives")
 	}
 	if len(recent) > 0 {
 		parts = append(parts, list(recent)+" would lose up to "+roughly(longest, math.Ceil)+" of writes")
