@@ -34,6 +34,7 @@ func (f *follower) startReport(ctx context.Context, now time.Time) {
 	}
 	next, before := f.statusAt(now), f.status
 	isSame := haveSameOpenGaps(next.Timeline, before.Timeline) &&
+		slices.EqualFunc(next.Timeline.Deployments, before.Timeline.Deployments, isSameRelease) &&
 		next.Timeline.Until.IsZero() == before.Timeline.Until.IsZero() &&
 		(next.MeasuredFor == 0) == (before.MeasuredFor == 0) &&
 		(next.Problem == "") == (before.Problem == "") &&
@@ -59,6 +60,10 @@ func (f *follower) startReport(ctx context.Context, now time.Time) {
 			}
 		}
 	})
+}
+
+func isSameRelease(a, b api.TimelineDeployment) bool {
+	return a.Stack == b.Stack && a.Release == b.Release
 }
 
 func (f *follower) statusAt(now time.Time) api.ContinuousStatus {
