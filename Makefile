@@ -148,6 +148,7 @@ test-projects: setup browser build $(COMPOSE) ## run ten Compose projects, and a
 	SHOAL_COMPOSE_BIN=$(CURDIR)/$(COMPOSE) SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestWeek$$' ./internal/test/e2e
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 40m -run 'TestPatroniExample$$' ./internal/test/e2e
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 20m -run 'TestPostgresUpgrade$$' ./internal/test/e2e
+	SHOAL_MOMENTS=30 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestContinuousBackup$$' ./internal/test/e2e
 
 # Without a package argument, go test prints each sequence's result at once.
 compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Compose (SEEDS=1-100 PARALLEL=12; as root)
@@ -157,7 +158,7 @@ compare-compose: setup build $(COMPOSE) ## compare shoal compose with Docker Com
 # The go test commands measure single components: raft, the store, the scheduler,
 # the mesh's table, and the network between nodes.
 bench: build $(COMPOSE) ## measure against Docker and Docker Swarm (as root)
-	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap zstd
+	@scripts/setup.sh wrk h2load=nghttp2-client haproxy openssl docker-compose restic mmdebstrap zstd mkfs.xfs=xfsprogs
 	-@command -v nginx >/dev/null || $(MAKE) -s bin/nginx/usr/sbin/nginx
 	-@command -v caddy >/dev/null || $(MAKE) -s bin/caddy/usr/bin/caddy
 	PATH="$$PATH:$(CURDIR)/bin/nginx/usr/sbin:$(CURDIR)/bin/caddy/usr/bin" \

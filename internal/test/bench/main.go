@@ -39,12 +39,16 @@ func main() {
 
 		replicationGB    = flag.Float64("replication-gb", 1, "size of the database for replication; the disk needs three times that")
 		replicationFiles = flag.String("replication-files", "100000,1000000", "numbers of files for replicatedfiles")
+
+		forContinuous continuousOptions
 	)
+	forContinuous.declareFlags()
 	flag.Parse()
 	l := &lab{
 		shoalPath: *shoal, composePath: *compose, manyName: *bed + "-many", rounds: *rounds,
 		volumeGB: *volumeGB, volumeRounds: max(*volumeRounds, 1), volumeParts: strings.Split(*volumeParts, ","),
 		replicationGB: *replicationGB, replicationFiles: *replicationFiles,
+		continuous: forContinuous,
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -112,6 +116,7 @@ func experiments() []experiment {
 		{"steadypoints", steadyPoints},
 		{"points", restorePoints},
 		{"backups", backups},
+		{"continuous", continuous},
 	}
 }
 
@@ -138,6 +143,8 @@ type lab struct {
 
 	replicationGB    float64
 	replicationFiles string
+
+	continuous continuousOptions
 }
 
 func (l *lab) measure(ctx context.Context, bedName, only string) (err error) {
