@@ -209,10 +209,11 @@ func (c *momentCluster) loseServer(apps []*momentApp, fresh *testbed.Host) {
 	if err := c.host.LinkDown(); err != nil {
 		t.Fatal(err)
 	}
-	do(t, c.host.Crash)
+	// Crash would wait for the writers' processes. The bucket can no longer learn that they have stopped.
 	for _, app := range apps {
 		app.writer.stop()
 	}
+	do(t, c.host.Crash)
 	c.host = fresh
 	c.readTimeline()
 	newest := c.timeline.Until

@@ -18,7 +18,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/testbed"
 )
 
-const orderInterval = 100 * time.Millisecond
+const orderWriterInterval = 100 * time.Millisecond
 
 // orderRow is what a database has of an order: the release that has stored the upload, and the upload's MD5 sum.
 type orderRow struct {
@@ -57,10 +57,10 @@ func newOrderWriter(t *testing.T, h *testbed.Host, db momentDatabase) *orderWrit
 // start writes until stop is called. An order fails while its container is replaced.
 func (w *orderWriter) start(t *testing.T) {
 	w.running.Go(func() {
-		for notify.Sleep(w.ctx, orderInterval) {
+		for notify.Sleep(w.ctx, orderWriterInterval) {
 			if err := w.write(); err != nil && w.ctx.Err() == nil {
 				t.Logf("an order has failed: %v", err)
-				notify.Sleep(w.ctx, 5*orderInterval)
+				notify.Sleep(w.ctx, 5*orderWriterInterval)
 			}
 		}
 	})
