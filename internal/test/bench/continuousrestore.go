@@ -31,6 +31,10 @@ func (a *continuousApp) completeChain(ctx context.Context) (storedChain, error) 
 		if _, err := a.shop.throughput(ctx, api.MomentEvery); err != nil {
 			return storedChain{}, err
 		}
+		// This writes the changed pages, and keeps the WAL from growing, which would raise the chain's limit.
+		if _, err := a.shop.query(ctx, "CHECKPOINT"); err != nil {
+			return storedChain{}, err
+		}
 	}
 	ended := slices.DeleteFunc(chains(), func(c storedChain) bool { return !c.hasEnded })
 	longest := slices.MaxFunc(ended, func(a, b storedChain) int { return cmp.Compare(a.changes, b.changes) })
