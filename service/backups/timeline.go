@@ -50,10 +50,12 @@ func nextGaps(before []api.TimelineGap, apps []appCoverage, at time.Time) []api.
 			}
 		}
 		gaps = slices.DeleteFunc(gaps, app.continues)
+		// The time of a moment is rounded up to a millisecond, which is no gap.
+		isLate := app.hasChanged && at.Sub(gap.From) > time.Millisecond
 		switch {
 		case app.isBehind:
 			added = append(added, gap)
-		case (wasOpen || app.hasChanged) && gap.From.Before(at):
+		case isLate, wasOpen && gap.From.Before(at):
 			gap.To = at
 			added = append(added, gap)
 		}
