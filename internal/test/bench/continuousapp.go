@@ -33,12 +33,14 @@ const (
         exec postgres-entrypoint postgres -c jit=off -c archive_mode=on -c 'archive_command=test ! -e /archive/on || cp %%p /archive/%%f'
     environment: {PGDATA: /var/lib/postgresql/data/files, POSTGRES_PASSWORD_FILE: /tmp/given}
     stop_signal: SIGINT
+    deploy: &quick {update_config: {monitor: 300ms}} # A restore would wait 5 s, which hides the time for the data.
     ports: ["0.0.0.0:%[3]d:5432"]
     volumes: ["data:/var/lib/postgresql/data", "archive:/archive"]
   web:
     image: %[4]s
     entrypoint: [sh, -c, "while sleep 1; do head -c %[5]d /dev/urandom >/uploads/$$(date +%%s); done & exec webapp"]
     stop_grace_period: 0s
+    deploy: *quick
     ports: ["0.0.0.0:%[6]d:80"]
     volumes: ["uploads:/uploads"]
     depends_on: [db]

@@ -125,7 +125,7 @@ func (a *continuousApp) compareRestores(ctx context.Context, chain storedChain, 
 	if err := countTurns(ctx, rounds, subjects); err != nil {
 		return err
 	}
-	title := fmt.Sprintf("Restoring a stack with %d MB of files (%d rounds)", full.Bytes/1e6, rounds)
+	title := fmt.Sprintf("Restoring a stack whose backup has %d MB (%d rounds)", full.Bytes/1e6, rounds)
 	printTable(os.Stdout, title, []string{"ms for the command", "ms until PostgreSQL answers"}, subjects)
 	reportLimit("The worst moment against a full backup", ratio(subjects[1].column(0), subjects[0].column(0)), maxRestoreRatio)
 	return nil
