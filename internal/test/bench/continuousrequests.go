@@ -66,6 +66,7 @@ func chainsIn(requests []backupservers.Request, volume string) (all []storedChai
 				all[len(all)-1].hasEnded = true
 			}
 			all = append(all, storedChain{})
+			continue
 		}
 		if len(all) == 0 {
 			continue
