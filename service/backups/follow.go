@@ -13,6 +13,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 	"github.com/shoal-cluster/shoal/cluster/lib/moments"
+	"github.com/shoal-cluster/shoal/cluster/lib/notify"
 	"github.com/shoal-cluster/shoal/cluster/lib/reconcile"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/volumes"
@@ -28,6 +29,8 @@ type follower struct {
 	// archive is nil until the target is open.
 	archive Archive
 	opening attempts
+	// opened is set by the background work that opens the target. So the archive is closed even if that result is dropped.
+	opened Archive
 
 	running sync.WaitGroup
 	// results has the functions that finish background work on the follower's goroutine.
@@ -88,8 +91,8 @@ func (l leader) follow(ctx context.Context, targetID string) {
 	for ctx.Err() == nil {
 		t, exists := l.View().FullBackupTargets.Get(targetID)
 		if !exists || !isFollowed(l.View(), t) {
-			<-ctx.Done()
-			return
+			notify.Sleep(ctx, time.Second) // The caller may not notice that the backup was off, if it is soon turned on again.
+			continue
 		}
 		f := &follower{leader: l, targetID: targetID, plan: t.Plan, results: make(chan func()), chains: map[string]*chain{}}
 		f.history = ownHistory(l.View())
@@ -104,8 +107,8 @@ func (f *follower) run(ctx context.Context, repository string) {
 	defer func() {
 		cancel()
 		f.running.Wait()
-		if f.archive != nil {
-			_ = f.archive.Close() // All writes have returned their results.
+		if f.opened != nil {
+			_ = f.opened.Close() // All writes have returned their results.
 		}
 	}()
 	for {
@@ -171,9 +174,7 @@ func (f *follower) startOpening(ctx context.Context, repository string, now time
 	options := OpenOptions{FullBackupAccess: f.plan.FullBackupAccess, ClusterID: f.history.ClusterID}
 	f.inBackground(ctx, func() func() {
 		archive, last, err := openTimeline(ctx, f.open, options, repository, f.history)
-		if err == nil && ctx.Err() != nil {
-			err = errors.Join(ctx.Err(), archive.Close())
-		}
+		f.opened = archive
 		return func() {
 			// Each attempt derives the key, which takes 128 MiB for a moment.
 			f.opening.end(err, f.Now(), time.Minute)
@@ -193,23 +194,25 @@ func openTimeline(ctx context.Context, open Opener, o OpenOptions, repository st
 	if err != nil {
 		return nil, last, err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, archive.Close())
-		}
-	}()
 	if archive.ID() != repository {
-		return nil, last, errOtherBackups(o.Target.URL)
+		return nil, last, errors.Join(errOtherBackups(o.Target.URL), archive.Close())
 	}
+	if last, err = prepareTimeline(ctx, archive, h); err != nil {
+		return nil, last, errors.Join(err, archive.Close())
+	}
+	return archive, last, nil
+}
+
+func prepareTimeline(ctx context.Context, archive Archive, h backuprules.History) (last Backup, _ error) {
 	if err := archive.PrepareMoments(ctx); err != nil {
-		return nil, last, err
+		return last, err
 	}
 	index, err := moments.Open(ctx, archive)
 	if err != nil {
-		return nil, last, fmt.Errorf("list the moments: %w", err)
+		return last, fmt.Errorf("list the moments: %w", err)
 	}
 	if m := index.NewestOf(h.Name()); !m.At.IsZero() {
-		last, err = backupOf(m)
+		return backupOf(m)
 	}
-	return archive, last, err
+	return last, nil
 }
