@@ -65,11 +65,7 @@ func (f *follower) resume(last Backup) {
 	}
 	f.stored = *last.moment
 	f.observed = draft{moment: f.stored, backup: last}
-	// While nothing changes, only the cluster's state knows that the last moment still stands.
-	checkedAt := last.At()
-	if !f.status.Timeline.Until.After(last.At()) && haveSameOpenGaps(f.status.Timeline, f.stored.Timeline) {
-		checkedAt = latest(checkedAt, f.status.CheckedAt)
-	}
+	checkedAt := confirmedAt(f.stored, f.status)
 	f.coveredUntil[""] = checkedAt.Add(api.MomentAccuracy)
 	for _, d := range last.Data {
 		c := &chain{head: d.Snapshot, headBase: f.stored.Volumes[d.Name].Base, data: d, currentAt: d.At}
@@ -80,6 +76,16 @@ func (f *follower) resume(last Backup) {
 		f.chains[d.Name] = c
 		f.coveredUntil[d.Name] = c.currentAt.Add(api.MomentAccuracy)
 	}
+}
+
+// confirmedAt returns the last time at which the cluster is known to have been as in its last moment. While nothing changes,
+// only the status knows that. The status of a backup that was turned on again names no moment, and so confirms none.
+func confirmedAt(last moments.Moment, status api.ContinuousStatus) time.Time {
+	if !status.Timeline.Until.Equal(last.At) || !haveSameOpenGaps(status.Timeline, last.Timeline) {
+		return last.At
+	}
+	// A status has no gap while the last read and the queue are each late by less than the accuracy.
+	return latest(last.At, status.CheckedAt.Add(-2*api.MomentAccuracy))
 }
 
 // observe makes a moment if anything has changed.
