@@ -180,9 +180,10 @@ func (f *follower) startBase(ctx context.Context, name string, now time.Time) {
 func (f *follower) startRead(ctx context.Context, app application, now time.Time) {
 	request := volumes.SnapshotRequest{Job: f.jobTemplate(api.JobSaveChanges), RetryTimeout: noRetries}
 	heads := map[string]string{}
-	read := map[string]*chain{}
+	members, read := map[string]*chain{}, map[string]*chain{}
 	for _, name := range app.volumes {
 		c := f.chains[name]
+		members[name] = c
 		if c.nextBase != "" {
 			c.head, c.headBase, c.nextBase = c.nextBase, c.nextBase, ""
 		}
@@ -205,7 +206,7 @@ func (f *follower) startRead(ctx context.Context, app application, now time.Time
 		isSameCode := versionsOf(f.View()).hasCodeOf(versions, app.stacks)
 		return func() {
 			f.endRead(read, results, tickAt)
-			if isSameCode && mayUse(read, results, now) {
+			if isSameCode && mayUse(members, results, now) {
 				useResults(read, results, survey, versions)
 			}
 		}
@@ -249,11 +250,15 @@ func (f *follower) endRead(read map[string]*chain, results []volumes.Saved, tick
 
 // mayUse reports whether the next moment may have the volumes that a read has stored. Without the others, they may not fit
 // together. That is accepted only once the others are in a gap, so that one broken volume does not stop the backup of the rest.
-func mayUse(read map[string]*chain, results []volumes.Saved, began time.Time) bool {
-	return !slices.ContainsFunc(results, func(r volumes.Saved) bool {
-		c := read[r.Name]
-		return cmp.Or(r.Err, r.Separate) != nil && c.hasData() && began.Sub(c.currentAt) <= c.accuracy()
-	})
+// members has all volumes of the application, also those that wait for a new base and were not read.
+func mayUse(members map[string]*chain, results []volumes.Saved, began time.Time) bool {
+	for name, c := range members {
+		isRead := slices.ContainsFunc(results, func(r volumes.Saved) bool { return r.Name == name && cmp.Or(r.Err, r.Separate) == nil })
+		if !isRead && c.hasData() && began.Sub(c.currentAt) <= c.accuracy() {
+			return false
+		}
+	}
+	return true
 }
 
 func useResults(read map[string]*chain, results []volumes.Saved, survey *volumes.Survey, versions stackVersions) {
