@@ -77,7 +77,12 @@ func (f *follower) statusAt(now time.Time) api.ContinuousStatus {
 	s := api.ContinuousStatus{Timeline: f.stored.Timeline, CheckedAt: now}
 	s.Timeline.Span = f.plan.KeepContinuous
 	if len(f.queue) > 0 && now.Sub(f.queue[0].moment.At) > api.MomentAccuracy {
-		why := cmp.Or(f.recording.problem, "a moment is still being stored, with its images and the cluster's state")
+		why := whyLate
+		if f.queue[0].digest != f.state.digest {
+			why = "a moment is still being stored, with its images and the cluster's state"
+		}
+		why = cmp.Or(f.recording.problem, why)
+		s.Timeline.Gaps = f.queue[0].moment.Timeline.Gaps // They may have begun before that moment.
 		s.Timeline = withGapForAll(s.Timeline, f.queue[0].moment.At, why)
 	}
 	if len(f.state.missing) > 0 {
@@ -149,6 +154,9 @@ func (f *follower) startPruning(ctx context.Context, now time.Time) {
 		}
 	}
 	use(moments.StateRepository, f.state.id)
+	for name, v := range f.observed.moment.Volumes {
+		use(name, v.Snapshot)
+	}
 	busySince := cmp.Or(f.recording.since, now)
 	if len(f.queue) > 0 {
 		busySince = earliest(busySince, f.queue[0].backup.oldestData())

@@ -15,6 +15,9 @@ import (
 // maxGaps and maxDeployments limit a timeline, which each moment and the cluster's state have.
 const maxGaps, maxDeployments = 100, 200
 
+// whyLate is the cause of a gap for which no error is known. A request to a target is retried for minutes before it fails.
+const whyLate = "a node or the target was slow, or did not answer"
+
 // appCoverage says how well a moment covers an application. It has no volumes if it is about the cluster's state.
 type appCoverage struct {
 	volumes, stacks []string
@@ -49,6 +52,7 @@ func nextGaps(before []api.TimelineGap, apps []appCoverage, at time.Time) []api.
 				gap.IsFirstCopy = gap.IsFirstCopy || open.IsFirstCopy && !app.isBehind
 			}
 		}
+		gap.Why = cmp.Or(gap.Why, whyLate)
 		gaps = slices.DeleteFunc(gaps, app.continues)
 		switch {
 		case app.isBehind:
@@ -91,7 +95,7 @@ func union(a, b []string) []string {
 // haveSameOpenGaps reports whether two timelines are behind with the same data.
 func haveSameOpenGaps(a, b api.Timeline) bool {
 	return slices.EqualFunc(a.OpenGaps(), b.OpenGaps(), func(a, b api.TimelineGap) bool {
-		return slices.Equal(a.Volumes, b.Volumes) && a.IsFirstCopy == b.IsFirstCopy && (a.Why == "") == (b.Why == "")
+		return slices.Equal(a.Volumes, b.Volumes) && a.IsFirstCopy == b.IsFirstCopy && (a.Why == whyLate) == (b.Why == whyLate)
 	})
 }
 
