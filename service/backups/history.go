@@ -99,6 +99,7 @@ func choose(ctx context.Context, archive Archive, r api.RestoreRequest, v *store
 		b, err := findBackup(restorableIn(h, all), r)
 		return b, warnings, err
 	}
+	expectOwnTimeline(index, archive, v)
 	b, err := chooseInHistory(ctx, index, h, restorableIn(h, all), r)
 	return b, append(warnings, momentNotes(b, index, r)...), err
 }

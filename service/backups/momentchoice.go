@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 	"github.com/shoal-cluster/shoal/cluster/lib/moments"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/health"
 )
 
@@ -26,6 +27,18 @@ func sortedIn(all, newest []Backup) []Backup {
 		all = slices.Insert(all, i, m)
 	}
 	return all
+}
+
+// expectOwnTimeline tells an index what the cluster with the state v, which may be nil, has stored in an archive.
+func expectOwnTimeline(index *moments.Index, archive Archive, v *store.View) {
+	if v == nil {
+		return
+	}
+	for t := range v.FullBackupTargets.All() {
+		if t.Continuous != nil && t.Repository == archive.ID() {
+			index.Expect(ownHistory(v), t.Continuous.Timeline)
+		}
+	}
 }
 
 // readMoment returns the moment with an ID. all has the scheduled backups.
@@ -45,8 +58,12 @@ func chooseInHistory(ctx context.Context, index *moments.Index, h backuprules.Hi
 	m, isFound, err := index.Find(ctx, moments.Query{History: h, At: r.At, Affects: func(g api.TimelineGap) bool { return g.AffectsStack(r.Stack) }})
 	hasScheduled := noScheduled == nil
 	if gap, isGap := errors.AsType[*moments.GapError](err); isGap {
-		if hasScheduled && r.At.Sub(scheduled.At()) <= api.MomentAccuracy {
-			return scheduled, nil // The user has copied the time of that backup.
+		isCopiedTime := !r.At.IsZero() && r.At.Sub(scheduled.At()) <= api.MomentAccuracy
+		// Nothing closes the last gap of a continuous backup that was turned off.
+		lastMoment, _, _ := moments.ParseID(gap.Before)
+		isAfterTimeline := gap.MayHaveEnded && scheduled.oldestData().After(lastMoment)
+		if hasScheduled && (isCopiedTime || isAfterTimeline) {
+			return scheduled, nil
 		}
 		return Backup{}, describeGap(gap, r.At, scheduled)
 	}

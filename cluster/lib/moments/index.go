@@ -28,7 +28,13 @@ type Index struct {
 	Newest []Moment
 	// Unreadable has the IDs of the later moments.
 	Unreadable []string
+	// expected has the timelines that are known to continue, by the name of their history.
+	expected map[string]api.Timeline
 }
+
+// Expect adds what a running cluster knows about its own timeline. The target cannot tell that its newest moments are missing,
+// or that moments do not reach it. The timeline must be from before the index was opened.
+func (x *Index) Expect(h backuprules.History, t api.Timeline) { x.expected[h.Name()] = t }
 
 // Open lists the moments at a target, and reads the newest moment of each history.
 func Open(ctx context.Context, source Source) (*Index, error) {
@@ -36,7 +42,7 @@ func Open(ctx context.Context, source Source) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	x := &Index{source: source, times: map[string][]time.Time{}}
+	x := &Index{source: source, times: map[string][]time.Time{}, expected: map[string]api.Timeline{}}
 	for _, id := range ids {
 		if at, history, ok := ParseID(id); ok {
 			x.times[history] = append(x.times[history], at)
@@ -121,6 +127,8 @@ type GapError struct {
 	Gap api.TimelineGap
 	// Before is the ID of the last moment up to the time, or "".
 	Before string
+	// MayHaveEnded is set if the gap lasts at the end of a timeline that is not known to continue.
+	MayHaveEnded bool
 }
 
 func (e *GapError) Error() string {
@@ -140,6 +148,9 @@ const TimeFormat = time.DateTime + " MST"
 // Find returns the last moment up to a time. isFound is false if no timeline includes that time. If the right moment is
 // missing or damaged, Find returns an error, and never another moment.
 func (x *Index) Find(ctx context.Context, q Query) (_ Moment, isFound bool, _ error) {
+	if err := x.checkNewest(q); err != nil {
+		return Moment{}, false, err
+	}
 	for _, newest := range slices.Backward(x.timelinesOf(q.History)) {
 		times := x.times[newest.History.Name()]
 		until := q.At
@@ -161,6 +172,24 @@ func (x *Index) Find(ctx context.Context, q Query) (_ Moment, isFound bool, _ er
 	return Moment{}, false, nil
 }
 
+// checkNewest returns an error if a query may need a moment of its own history that no readable moment knows of.
+func (x *Index) checkNewest(q Query) error {
+	history := q.History.Name()
+	times, expected := x.times[history], x.expected[history]
+	reaches := func(at time.Time) bool { return q.At.IsZero() || !q.At.Before(at) }
+	switch {
+	case len(times) == 0:
+		if !expected.Until.IsZero() && reaches(expected.Since) {
+			return fmt.Errorf("%w: %s", ErrUnreadable, idOf(expected.Until, history))
+		}
+	case x.NewestOf(history).At.IsZero() && reaches(times[0]):
+		return fmt.Errorf("%w: %s", ErrUnreadable, idOf(times[len(times)-1], history))
+	case expected.Until.After(times[len(times)-1]) && reaches(times[len(times)-1].Add(time.Millisecond)):
+		return fmt.Errorf("%w: %s; the last moment at the target has the ID %s", ErrUnreadable, idOf(expected.Until, history), idOf(times[len(times)-1], history))
+	}
+	return nil
+}
+
 // timelinesOf returns the newest moments of the histories whose timelines begin within a history, sorted by that beginning.
 func (x *Index) timelinesOf(h backuprules.History) []Moment {
 	owned := slices.DeleteFunc(slices.Clone(x.Newest), func(m Moment) bool {
@@ -178,25 +207,45 @@ func (x *Index) findIn(ctx context.Context, newest Moment, n int, q Query) (Mome
 		return Moment{}, &GapError{Gap: api.TimelineGap{From: newest.Timeline.Since, To: times[0], Why: whyMissing}}
 	}
 	id := idOf(times[n-1], history)
-	for _, g := range newest.Timeline.Gaps {
-		if !q.At.IsZero() && g.Contains(q.At) && q.Affects(g) {
-			return Moment{}, &GapError{Gap: g, Before: id}
-		}
+	gaps := newest.Timeline.Gaps
+	expected, isExpected := x.expected[history]
+	if isExpected && expected.Until.Equal(newest.At) {
+		gaps = slices.Concat(gaps, expected.Gaps)
 	}
-	if n < len(times) && q.At.After(times[n-1]) {
-		next, err := x.source.ReadMoment(ctx, idOf(times[n], history))
-		if err != nil && !errors.Is(err, ErrUnreadable) {
-			return Moment{}, err
-		}
-		if next.Previous.After(times[n-1]) {
-			return Moment{}, &GapError{Gap: api.TimelineGap{From: times[n-1], To: times[n], Why: whyMissing}, Before: id}
+	for _, g := range gaps {
+		if !q.At.IsZero() && g.Contains(q.At) && q.Affects(g) {
+			return Moment{}, &GapError{Gap: g, Before: id, MayHaveEnded: g.To.IsZero() && !isExpected}
 		}
 	}
 	m, err := x.source.ReadMoment(ctx, id)
 	if errors.Is(err, ErrUnreadable) && n > 1 {
 		return m, fmt.Errorf("%w; the moment before it has the ID %s", err, idOf(times[n-2], history))
 	}
-	return m, err
+	if err != nil || n == len(times) || q.At.IsZero() {
+		return m, err
+	}
+
+	next, err := x.source.ReadMoment(ctx, idOf(times[n], history))
+	between := api.TimelineGap{From: m.At, To: times[n], Why: whyMissing}
+	switch {
+	case errors.Is(err, ErrUnreadable):
+		// Only the next moment could tell whether others were between the two.
+		between.Why = whyDamaged
+		if q.At.Sub(m.At) > api.MomentEvery {
+			return Moment{}, &GapError{Gap: between, Before: id}
+		}
+	case err != nil:
+		return Moment{}, err
+	case next.Previous.After(m.At) && q.At.After(m.At):
+		return Moment{}, &GapError{Gap: between, Before: id}
+	case !next.Previous.IsZero() && next.Previous.Before(m.At):
+		// A former leader has stored m too late. The timeline continues the moment before it, and does not keep the data of m.
+		return x.source.ReadMoment(ctx, idOf(next.Previous, history))
+	}
+	return m, nil
 }
 
-const whyMissing = "moments are missing from the target"
+const (
+	whyMissing = "moments are missing from the target"
+	whyDamaged = "the next moment is damaged"
+)
