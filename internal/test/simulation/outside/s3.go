@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
@@ -25,12 +26,15 @@ type S3 struct {
 	objects *s3mem.Backend
 	api     http.Handler
 	limit   atomic.Int64
+	// observer is set by Observe.
+	observer atomic.Pointer[func(isChange bool)]
 }
 
 // S3Object describes an object in the bucket.
 type S3Object struct {
-	Key  string
-	Size int64
+	Key      string
+	Size     int64
+	Modified time.Time
 }
 
 // NewS3 starts an S3 server with an empty bucket at an address such as 127.0.0.1:0.
@@ -55,6 +59,10 @@ func (s *S3) URL(folder string) string { return "s3://" + S3Bucket + "/" + folde
 // SetLimit makes the server refuse uploads after which the bucket would have more bytes than this. 0 removes the limit.
 func (s *S3) SetLimit(size int64) { s.limit.Store(size) }
 
+// Observe calls a function after each request, before the client has all of the answer. The server then refuses to remove
+// several objects with one request, as some providers do, so that the function sees each removal.
+func (s *S3) Observe(served func(isChange bool)) { s.observer.Store(&served) }
+
 // Objects returns the objects whose keys begin with a prefix, sorted by key.
 func (s *S3) Objects(prefix string) []S3Object {
 	list, _ := s.objects.ListBucket(S3Bucket, nil, gofakes3.ListBucketPage{})
@@ -64,7 +72,7 @@ func (s *S3) Objects(prefix string) []S3Object {
 	var objects []S3Object
 	for _, content := range list.Contents {
 		if strings.HasPrefix(content.Key, prefix) {
-			objects = append(objects, S3Object{Key: content.Key, Size: content.Size})
+			objects = append(objects, S3Object{Key: content.Key, Size: content.Size, Modified: content.LastModified.Time})
 		}
 	}
 	return objects
@@ -100,13 +108,19 @@ func (s *S3) serve(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, message)
 	}
+	observer := s.observer.Load()
 	switch {
+	case observer != nil && r.URL.Query().Has("delete"):
+		refuse("MethodNotAllowed", "The server removes only one object at a time.")
 	case !strings.Contains(r.Header.Get("Authorization"), "Credential="+S3AccessKey+"/"):
 		refuse("InvalidAccessKeyId", "The access key does not exist.")
 	case r.Method == http.MethodPut && !s.hasRoomFor(strings.TrimPrefix(r.URL.Path, "/"+S3Bucket+"/"), r.ContentLength):
 		refuse("QuotaExceeded", "The bucket is full.")
 	default:
 		s.api.ServeHTTP(w, r)
+		if observer != nil {
+			(*observer)(r.Method == http.MethodPut || r.Method == http.MethodDelete)
+		}
 	}
 }
 

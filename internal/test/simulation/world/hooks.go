@@ -26,6 +26,8 @@ type Hooks struct {
 	// Commit hooks run on the leader after each commit, before the leader learns that the commit succeeded.
 	// They may kill the leader.
 	Commit []func(context.Context, *Host, *store.View)
+	// TargetChange hooks run after each write and each removal at the target of a continuous backup. They may kill the leader.
+	TargetChange []func()
 	// Request hooks get each API request when it arrives, also those that other managers forward.
 	Request []func(*Host, *http.Request)
 	// Response hooks get the status of each API response when its header is written.

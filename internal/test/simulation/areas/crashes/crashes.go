@@ -63,6 +63,8 @@ func New() play.Area {
 		},
 		Watch: func(r *play.Run) {
 			r.Hooks.Commit = append(r.Hooks.Commit, func(_ context.Context, h *world.Host, _ *store.View) { a.committed(r, h) })
+			// A continuous backup commits at its target.
+			r.Hooks.TargetChange = append(r.Hooks.TargetChange, func() { a.committed(r, r.Leader()) })
 			r.Hooks.Command = append(r.Hooks.Command, a.noteCommand)
 			r.Hooks.Engine = append(r.Hooks.Engine, a.noteJobRun)
 		},

@@ -1,5 +1,6 @@
 // Package fullbackups is the area of the simulation in which the operator backs up everything, and restores a stack or the
-// cluster. Its checker "full-backups" asks whether each container finds the data of the backup.
+// cluster. Its checker "full-backups" asks whether each container finds the data of the backup. Its checker "moments" compares
+// each time of a continuous backup with the code and the data that the stacks had then.
 package fullbackups
 
 import (
@@ -26,7 +27,7 @@ const (
 	checker  = "full-backups"
 	stack    = "vault"
 	copyName = "rehearsal"
-	// targetDir and passphrase belong to the story's only target.
+	// targetDir and passphrase belong to the story's target for scheduled backups.
 	targetDir  = "full-backups"
 	passphrase = "a passphrase for everything"
 	// project has two groups of volumes.
@@ -55,9 +56,10 @@ type area struct {
 // New returns the area for one story.
 func New() play.Area {
 	a := &area{written: map[string][]string{}, saved: map[string][]string{}, later: map[string][]string{}}
+	c := newContinuous()
 	return play.Area{
 		Name: "fullbackups",
-		Actions: []play.Action{
+		Actions: append(c.actions(), []play.Action{
 			{Name: "vault-deploy", Do: deploy},
 			{Name: "full-backup", Do: a.save},
 			{Name: "full-backup-stop", Do: stopSchedule},
@@ -65,19 +67,27 @@ func New() play.Area {
 			{Name: "full-restore-plan", Do: planRestores},
 			{Name: "full-backup-verify", Do: verify},
 			{Name: "full-restore-repeat", Do: repeatRestore},
-		},
+		}...),
 		Watch: func(r *play.Run) {
+			c.watch(r)
 			r.Hooks.Engine = append(r.Hooks.Engine, func(_ *world.Host, event engine.Event) { a.observe(r, event) })
 		},
-		Check: a.check,
+		Check: func(r *play.Run) {
+			a.check(r)
+			c.check(r)
+		},
 	}
 }
 
 // Command returns a subcommand of "shoal backup" for the story's target, which all hosts share.
 func Command(r *play.Run, verb string, more ...string) []string {
+	return append([]string{"backup", verb, r.Dir(targetDir), "--passphrase-file", passphraseFile(r)}, more...)
+}
+
+func passphraseFile(r *play.Run) string {
 	file := filepath.Join(r.Dir(stack), "passphrase")
 	world.Must(os.WriteFile(file, []byte(passphrase+"\n"), 0o600))
-	return append([]string{"backup", verb, r.Dir(targetDir), "--passphrase-file", file}, more...)
+	return file
 }
 
 // run runs a command, and reports whether it has succeeded. With "must-succeed", its failure is a violation.
@@ -98,9 +108,11 @@ func deploy(r *play.Run, args story.Args) {
 
 // CreateCatalog creates the catalog at the target, unless it exists. A catalog that shoal creates takes half a second of
 // processor time to open, which hundreds of crash points cannot afford.
-func CreateCatalog(r *play.Run) {
+func CreateCatalog(r *play.Run) { createCatalog(r, api.BackupTarget{URL: r.Dir(targetDir)}) }
+
+func createCatalog(r *play.Run, at api.BackupTarget) {
 	ctx := context.Background()
-	objects, err := target.Open(ctx, target.Config{URL: r.Dir(targetDir)})
+	objects, err := target.Open(ctx, target.ConfigOf(at))
 	world.Must(err)
 	objects.Enter(backup.ClusterFolder)
 	_, err = backup.Open(ctx, objects, backup.Options{

@@ -35,6 +35,8 @@ type clusterBackup struct {
 	managerID string
 	// isFull stands for the last backup of the area fullbackups.
 	isFull bool
+	// at, if it is not zero, stands for that time of the continuous backup instead.
+	at time.Time
 }
 
 // save saves a backup of the cluster. With "cli", the command line encrypts it.
@@ -100,10 +102,13 @@ func (b *clusterBackup) restoreOn(r *play.Run, h *world.Host, force bool) error 
 	if b.file != "" || b.isFull {
 		command := []string{"backup", "restore", "--passphrase-file", passphraseFile(r), b.file}
 		if b.isFull {
-			if planned := h.Shoal(fullbackups.Command(r, "restore", "--dry-run")...); !planned.OK() {
+			command = fullbackups.Command(r, "restore")
+			if !b.at.IsZero() {
+				command = fullbackups.ContinuousCommand(r, "restore", "--at", b.at.UTC().Format(time.RFC3339Nano))
+			}
+			if planned := h.Shoal(append(command, "--dry-run")...); !planned.OK() {
 				return errors.New(planned.String())
 			}
-			command = fullbackups.Command(r, "restore")
 		}
 		outcome := h.Shoal(append(command, "--advertise-addr", h.Addr.String(), fmt.Sprint("--force=", force))...)
 		if !outcome.OK() {

@@ -63,12 +63,16 @@ func (a *area) drawRestore(d *play.Draft) (story.Args, bool) {
 
 // restore follows "All managers are lost" in the manual. The managers are switched off, lose their data directories, or keep
 // running. The last backup is restored on a new host, or on the emptied manager that "on" means. With "all", it is the last full backup.
+// With "ago", too, it is that time of the continuous backup.
 func (a *area) restore(r *play.Run, args story.Args) {
 	a.mu.Lock()
 	b := a.backup
 	a.mu.Unlock()
 	if args.Bool("all") {
 		b = &clusterBackup{isFull: true, began: time.Now(), managerID: leader(r).NodeID()}
+		if args.Has("ago") {
+			b.at = time.Now().Add(-args.Duration("ago"))
+		}
 	}
 	former, isStable := a.awaitManagers(r)
 	how := args.Get("managers")
