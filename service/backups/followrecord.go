@@ -182,13 +182,16 @@ func (c *chain) problem() string {
 
 // coverage compares the next moment with the last one.
 func (f *follower) coverage(now time.Time) []appCoverage {
-	all := []appCoverage{{uncoveredFrom: cmp.Or(f.coveredUntil[""], now), hasChanged: f.digest != f.observed.digest, why: f.whyStateWasLate(now)}}
+	// The time of the moment is rounded up, so it may be after now.
+	afterMoment := now.Add(time.Second)
+	whyStopped := f.whyStateWasLate(now)
+	all := []appCoverage{{uncoveredFrom: cmp.Or(f.coveredUntil[""], afterMoment), hasChanged: f.digest != f.observed.digest, why: whyStopped}}
 	for _, app := range f.apps {
-		covered := appCoverage{volumes: app.volumes, stacks: app.stacks, uncoveredFrom: now}
+		covered := appCoverage{volumes: app.volumes, stacks: app.stacks, uncoveredFrom: afterMoment}
 		isOnlyNew := true
 		for _, name := range app.volumes {
 			c := f.chains[name]
-			covered.uncoveredFrom = earliest(covered.uncoveredFrom, cmp.Or(f.coveredUntil[name], now))
+			covered.uncoveredFrom = earliest(covered.uncoveredFrom, cmp.Or(f.coveredUntil[name], afterMoment))
 			covered.hasChanged = covered.hasChanged || c.data.Snapshot != f.observed.moment.Volumes[name].Snapshot
 			if f.isBehind(name, app, now) {
 				covered.isBehind = true
@@ -200,6 +203,7 @@ func (f *follower) coverage(now time.Time) []appCoverage {
 			covered.isFirstCopy = true
 			covered.why = "the first copy of the data was being stored"
 		}
+		covered.why = cmp.Or(covered.why, whyStopped)
 		all = append(all, covered)
 	}
 	return all
