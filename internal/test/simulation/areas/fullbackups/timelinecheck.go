@@ -83,6 +83,11 @@ func (c *continuous) checkTimelines(r *play.Run, isNeeded func(stack string, at 
 	}
 	for _, newest := range t.index.Newest {
 		r.Tracef("history %s has %d moments: %+v", newest.History.Name(), len(t.index.IDs(newest.History.Name())), newest.Timeline)
+		for _, g := range newest.Timeline.Gaps {
+			if slices.ContainsFunc(stacks, func(stack string) bool { return g.AffectsStack(stack) && isNeeded(stack, g.From) }) {
+				r.Violationf(momentsChecker, "the timeline has a gap without a reason: %+v", g)
+			}
+		}
 		until := newest.At
 		if newest.History.Equal(own) && statusOf(r.State()) != nil {
 			until = now
@@ -239,6 +244,10 @@ func (t *reader) records(ctx context.Context, m moments.Moment, name string) ([]
 	v, isSaved := m.Volumes[name]
 	if !isSaved {
 		return nil, nil
+	}
+	// The name of an object decides with which history it is removed.
+	if !strings.Contains(v.Snapshot, "-"+m.History.Name()+"-") {
+		return nil, fmt.Errorf("its snapshot %s belongs to another history", v.Snapshot)
 	}
 	return cached(t.snapshots, moments.Need{Repository: name, Snapshot: v.Snapshot}, func() ([]string, error) {
 		repository, err := t.repository(ctx, name)

@@ -3,10 +3,12 @@ seed 1
 cluster managers=1 workers=0
 journal-deploy name=shop
 moments-start span=1h
-+15s moments-requests for=1m max=12
++15s moments-mark as=calm
+moments-requests for=1m max=12
 moments-mark as=before-release
 journal-deploy name=shop release=2
 +15s moments-mark as=after-release
+moments-check name=shop since=calm
 +5s moments-restore name=shop at=before-release
 +5s moments-restore name=shop at=after-release as=copy
 +5s journal-remove name=copy
