@@ -3,7 +3,6 @@ package outside
 import (
 	"errors"
 	"io/fs"
-	"slices"
 	"testing"
 
 	"github.com/shoal-cluster/shoal/cluster/lib/secret"
@@ -24,7 +23,7 @@ func TestS3AsBackupTarget(t *testing.T) {
 	must(t, backups.Put(t.Context(), "data/a", []byte("12345")))
 	must(t, backups.Put(t.Context(), "data/a", []byte("abcde")))
 	wantError(t, backups.Put(t.Context(), "data/b", []byte("1234")), "QuotaExceeded")
-	if got := s.Objects("db/"); !slices.Equal(got, []S3Object{{Key: "db/data/a", Size: 5}}) {
+	if got := s.Objects("db/"); len(got) != 1 || got[0].Key != "db/data/a" || got[0].Size != 5 || got[0].Modified.IsZero() {
 		t.Errorf("the bucket has %v", got)
 	}
 	if got, err := backups.List(t.Context(), "data"); err != nil || len(got) != 1 || got[0].Name != "a" {
