@@ -17,7 +17,11 @@ func PlanRestore(ctx context.Context, c *control.Control, open Opener, r api.Res
 	if r.Stack == "" && !isRunning && (last == nil || len(last.Status.Problems) == 0) {
 		return api.RestorePlan{}, errInCluster(v)
 	}
-	if (r.Stack == "" || isRunning) && isRepetition(r, last) {
+	if isRunning && r.Stack != "" && isRepetition(r, last) { // A user who waits for it again needs no target.
+		s := last.Status
+		return api.RestorePlan{Backup: s.Backup, SavedAt: s.SavedAt, Stacks: []string{s.Stack}, Volumes: s.Volumes, Notes: s.Notes}, nil
+	}
+	if r.Stack == "" && isRepetition(r, last) {
 		r.Backup = last.Status.Backup
 	}
 	return dryRun(ctx, open, r, v, func(archive Archive, b Backup) (api.RestorePlan, error) {

@@ -242,5 +242,5 @@ func listBackups(ctx context.Context, c *control.Control, survey *volumes.Survey
 	if i := slices.IndexFunc(all, func(l listing) bool { return l.err != nil }); i >= 0 && !r.At.IsZero() {
 		return plan, nil, refuse("%v", all[i].err)
 	}
-	return plan, all, listingError(survey, all, locations)
+	return plan, all, cmp.Or(listingError(survey, all, locations), checkNoGap(c.View(), plan, name, r.At, all))
 }

@@ -30,7 +30,7 @@ func resolveAt(ctx context.Context, c *control.Control, name string, r api.Backu
 		return r, nil
 	}
 	source := cmp.Or(r.Source, name)
-	plan, all, err := listBackups(ctx, c, volumes.NewSurvey(c.View()), source, r)
+	_, all, err := listBackups(ctx, c, volumes.NewSurvey(c.View()), source, r)
 	if err != nil {
 		return r, err
 	}
@@ -38,25 +38,27 @@ func resolveAt(ctx context.Context, c *control.Control, name string, r api.Backu
 	if found.ID == "" {
 		return r, refuse("volume %s has no backup up to %s", source, r.At.UTC().Format(timeFormat))
 	}
-	if gap, isInGap := gapAt(c.View(), plan, source, r.At); isInGap && r.At.Sub(found.At) > api.MomentAccuracy {
-		return r, refuse("--at %s: %v; choose a time outside the gap, or accept older data with --at %s",
-			r.At.UTC().Format(timeFormat), &moments.GapError{Gap: gap}, found.ID)
-	}
 	r.Snapshot, r.At = found.ID, time.Time{}
 	return r, nil
 }
 
-// gapAt returns the gap that a volume has at a time. Only the cluster knows of a gap while the target accepts no moment.
-func gapAt(v *store.View, plan *api.BackupPlan, volume string, at time.Time) (_ api.TimelineGap, isInGap bool) {
+// checkNoGap returns an error if a time is in a gap, so that the data that the nodes have found for it is too old. Only the
+// cluster knows of a gap while the target accepts no moment.
+func checkNoGap(v *store.View, plan *api.BackupPlan, volume string, at time.Time, all []listing) error {
+	_, found := holderOf(all, "")
+	if at.IsZero() || found.ID == "" || at.Sub(found.At) <= api.MomentAccuracy {
+		return nil
+	}
 	for t := range v.FullBackupTargets.All() {
 		if t.Continuous == nil || !plan.SameTarget(&api.BackupPlan{Target: t.Plan.Target}) {
 			continue
 		}
 		for _, g := range t.Continuous.Timeline.Gaps {
 			if g.Contains(at) && g.AffectsVolume(volume) {
-				return g, true
+				return refuse("--at %s: %v; choose a time outside the gap, or accept older data with --backup %s",
+					at.UTC().Format(timeFormat), &moments.GapError{Gap: g}, found.ID)
 			}
 		}
 	}
-	return api.TimelineGap{}, false
+	return nil
 }

@@ -46,13 +46,13 @@ func TestRestoreAtATime(t *testing.T) {
 	}
 }
 
-func TestRestoreRefusesAGapThatOnlyTheClusterKnows(t *testing.T) {
+func TestTimeInAGapThatOnlyTheClusterKnowsIsRefused(t *testing.T) {
 	w := afterMove(t, "node1")
 	last := w.volume("data").Backup.At
 	gap := api.TimelineGap{From: last.Add(api.MomentAccuracy), Why: "the target is full"}
 	full := &api.FullBackupTarget{ID: "full", Continuous: &api.ContinuousStatus{Timeline: api.Timeline{Gaps: []api.TimelineGap{gap}}}}
 	full.Plan.Target = backupRequest().Target
 	w.Put(full)
-	_, err := volumeapi.Restore(t.Context(), w.Control, "data", api.BackupRequest{At: last.Add(time.Hour), Force: true})
-	hasError(t, err, "(the target is full); choose a time outside the gap, or accept older data with --at 1-node1")
+	_, err := volumeapi.Backups(t.Context(), w.Control, "data", api.BackupRequest{At: last.Add(time.Hour)})
+	hasError(t, err, "(the target is full); choose a time outside the gap, or accept older data with --backup 1-node1")
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -150,6 +151,9 @@ func (c *chooser) openCluster(ctx context.Context) (err error) {
 func (c *chooser) openBesideOwn(ctx context.Context, own *Repository) error {
 	store := own.store.store
 	isContinuous, err := hasMoments(ctx, store)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil // The credentials are only for the volume's own backups.
+	}
 	if err != nil {
 		return fmt.Errorf("look for moments, or name a backup with --backup: %w", err)
 	}
@@ -333,7 +337,10 @@ func (c *chooser) findMoment(ctx context.Context, scheduled Snapshot) (_ moments
 	affects := func(g api.TimelineGap) bool { return g.AffectsVolume(c.volume) }
 	m, isFound, err := c.index.Find(ctx, moments.Query{History: c.cluster.list.chosen, At: c.At, Affects: affects})
 	if gap, isGap := errors.AsType[*moments.GapError](err); isGap {
-		if scheduled.ID != "" && c.At.Sub(scheduled.Time) <= api.MomentAccuracy {
+		// Nothing closes the last gap of a continuous backup that was turned off.
+		lastMoment, _, _ := moments.ParseID(gap.Before)
+		isAfterTimeline := gap.MayHaveEnded && scheduled.Time.After(lastMoment)
+		if scheduled.ID != "" && (c.At.Sub(scheduled.Time) <= api.MomentAccuracy || isAfterTimeline) {
 			return m, false, nil
 		}
 		advice := "choose a time outside the gap"
@@ -384,6 +391,9 @@ func (c *chooser) inMoment(m moments.Moment) (Choice, savedData, error) {
 	savedBy, err := json.Marshal(writer{History: m.History, Every: m.Every})
 	found := c.cluster.choice(Snapshot{ID: m.ID(), Time: m.At, Files: int(data.Size.Files), Bytes: data.Size.Bytes})
 	found.ID = volume.Snapshot
+	if data.IsEarlier {
+		found.Shown.Time = data.At
+	}
 	found.Shown.Labels = map[string]string{
 		MomentLabel:   m.ID(),
 		WithLabel:     strings.Join(with, " "),

@@ -45,7 +45,9 @@ func (s *s3) failure(resp *http.Response) error {
 	return e
 }
 
-func (e *s3Error) Is(err error) bool { return err == fs.ErrNotExist && e.Code == "NoSuchKey" }
+func (e *s3Error) Is(err error) bool {
+	return err == fs.ErrNotExist && e.Code == "NoSuchKey" || err == fs.ErrPermission && e.Code == "AccessDenied"
+}
 
 func (e *s3Error) Error() string {
 	const renew = "run the command again with the TARGET and new credentials; a schedule needs an access key without AWS_SESSION_TOKEN"
