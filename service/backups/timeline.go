@@ -94,10 +94,10 @@ func union(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
-// haveSameOpenGaps reports whether two timelines are behind with the same data.
+// haveSameOpenGaps reports whether two timelines are behind with the same data, for the same causes.
 func haveSameOpenGaps(a, b api.Timeline) bool {
 	return slices.EqualFunc(a.OpenGaps(), b.OpenGaps(), func(a, b api.TimelineGap) bool {
-		return slices.Equal(a.Volumes, b.Volumes) && a.IsFirstCopy == b.IsFirstCopy && (a.Why == whyLate) == (b.Why == whyLate)
+		return slices.Equal(a.Volumes, b.Volumes) && a.IsFirstCopy == b.IsFirstCopy && a.Why == b.Why
 	})
 }
 
