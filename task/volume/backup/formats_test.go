@@ -7,5 +7,5 @@ import (
 )
 
 func TestFormats(t *testing.T) {
-	golden.Check(t, map[string]any{"config": new(config), "secret": new(protected), "record": new(record)})
+	golden.Check(t, map[string]any{"config": new(config), "secret": new(protected), "record": new(record), "link": new(link)})
 }
