@@ -77,14 +77,14 @@ func (a *continuousApp) loseServer(ctx context.Context, spare *testbed.Host) err
 
 func (a *continuousApp) crashUnderLoad(ctx context.Context) (lostAt time.Time, _ error) {
 	load, stop := context.WithCancel(ctx)
-	ended := make(chan error, 1)
+	ended := make(chan struct{})
 	go func() {
-		_, err := a.shop.throughput(load, time.Hour, "--rate=100")
-		ended <- err
+		defer close(ended)
+		_, _ = a.shop.throughput(load, time.Hour, "--rate=100") // The load fails with its server.
 	}()
 	defer func() {
 		stop()
-		<-ended // The load fails with its server.
+		<-ended
 	}()
 	var last storedMoment
 	for range 2 { // The first moment may have the changes of an earlier load.
