@@ -77,10 +77,10 @@ func (a *continuousApp) loseServer(ctx context.Context, spare *testbed.Host) err
 
 func (a *continuousApp) crashUnderLoad(ctx context.Context) (lostAt time.Time, _ error) {
 	load, stop := context.WithCancel(ctx)
-	ended := make(chan struct{})
+	ended := make(chan struct{}, 1)
 	go func() {
-		defer close(ended)
 		_, _ = a.shop.throughput(load, time.Hour, "--rate=100") // The load fails with its server.
+		ended <- struct{}{}
 	}()
 	defer func() {
 		stop()
