@@ -185,7 +185,8 @@ func (x *Index) checkNewest(q Query) error {
 	case x.NewestOf(history).At.IsZero() && reaches(times[0]):
 		return fmt.Errorf("%w: %s", ErrUnreadable, idOf(times[len(times)-1], history))
 	case expected.Until.After(times[len(times)-1]) && reaches(times[len(times)-1].Add(time.Millisecond)):
-		return fmt.Errorf("%w: %s; the last moment at the target has the ID %s", ErrUnreadable, idOf(expected.Until, history), idOf(times[len(times)-1], history))
+		last := idOf(times[len(times)-1], history)
+		return fmt.Errorf("%w: %s; the last moment at the target has the ID %s", ErrUnreadable, idOf(expected.Until, history), last)
 	}
 	return nil
 }
