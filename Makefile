@@ -148,6 +148,7 @@ test-projects: setup browser build $(COMPOSE) ## run ten Compose projects, and a
 	SHOAL_COMPOSE_BIN=$(CURDIR)/$(COMPOSE) SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestWeek$$' ./internal/test/e2e
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 40m -run 'TestPatroniExample$$' ./internal/test/e2e
 	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 20m -run 'TestPostgresUpgrade$$' ./internal/test/e2e
+	SHOAL_ALL_PROJECTS=1 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 20m -run 'TestShopUpgrades$$' ./internal/test/e2e
 	SHOAL_MOMENTS=30 SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -v -timeout 60m -run 'TestContinuousBackup$$' ./internal/test/e2e
 
 # Without a package argument, go test prints each sequence's result at once.
