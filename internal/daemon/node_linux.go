@@ -69,8 +69,10 @@ func (n *node) Status() httpapi.NodeStatus {
 	s.NewRole = n.NewRole()
 	s.NodeID, s.NodeAddr, s.ClusterID, s.State = id.NodeID, id.Host(), id.ClusterID, swarm.LocalNodeStatePending
 	if r == nil {
+		s.StartedAt = time.Now()
 		return s
 	}
+	s.StartedAt = r.Since
 	m := r.Member.(*member)
 	if problem := m.guard.problem(); problem != "" {
 		s.State, s.Err = swarm.LocalNodeStateError, problem

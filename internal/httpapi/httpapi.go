@@ -76,6 +76,7 @@ type NodeStatus struct {
 	DataPlane        string    // implementation of published ports: nft or proxy
 	APIAddr          string    // host:port of the API on the network; "" if it is closed
 	JoinedAt         time.Time // see api.JoinedAtHeader
+	StartedAt        time.Time // when the node last began to connect to its cluster, such as after a restart or an unlock
 }
 
 // shown returns the node state that users see. As in Docker Swarm, a node is shown as active while it changes

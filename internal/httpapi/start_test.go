@@ -36,6 +36,39 @@ func TestRequestDuringStart(t *testing.T) {
 	}
 }
 
+// TestInfoDuringStart checks that "docker info" says "active" right after a start, and does not keep the user of
+// a node waiting that has been without its managers for long.
+func TestInfoDuringStart(t *testing.T) {
+	h := newHarness(t, noEngine)
+	h.found()
+	h.handler.(*server).leaderWait = time.Hour
+	ready, control := h.node.Status(), h.node.Control()
+	pending := ready
+	pending.State, pending.StartedAt = swarm.LocalNodeStatePending, time.Now().Add(-2*startTime)
+	h.node.set(pending, nil)
+	if _, _, body := h.call("GET", "/info", ""); !strings.Contains(body, `"LocalNodeState":"pending"`) {
+		t.Errorf("long after the start: %s", body)
+	}
+
+	pending.StartedAt = time.Now()
+	h.node.set(pending, nil)
+	answered := make(chan string, 1)
+	go func() {
+		_, _, body := h.call("GET", "/info", "")
+		answered <- body
+	}()
+	select {
+	case body := <-answered:
+		t.Errorf("answered before the start was over: %s", body)
+		return
+	case <-time.After(5 * leaderPollInterval):
+	}
+	h.node.set(ready, control)
+	if body := <-answered; !strings.Contains(body, `"LocalNodeState":"active"`) {
+		t.Errorf("after the start: %s", body)
+	}
+}
+
 // TestLeaveDuringDemotion checks that a manager that is asked to leave while it is being demoted leaves the
 // swarm once it has become a worker.
 func TestLeaveDuringDemotion(t *testing.T) {

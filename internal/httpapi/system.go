@@ -162,10 +162,25 @@ func (s *server) getVersion(w http.ResponseWriter, r *request) error {
 	return writeJSON(w, http.StatusOK, v)
 }
 
+// startTime is how long Docker's daemon waits for its swarm before it answers any request.
+const startTime = 20 * time.Second
+
+// statusAfterStart returns the node's status, and first waits for a node that has just started: scripts for
+// Docker Swarm expect the state "active" as soon as the daemon answers. A node that has been pending for longer
+// has lost its managers, and must report that at once.
+func (s *server) statusAfterStart(ctx context.Context) NodeStatus {
+	st := s.node.Status()
+	if st.shown() != swarm.LocalNodeStatePending || time.Since(st.StartedAt) > startTime {
+		return st
+	}
+	s.awaitStart(ctx)
+	return s.node.Status()
+}
+
 // getInfo returns the Docker engine's system information plus the cluster's state. Unknown fields from the
 // engine are preserved. If the engine is unavailable, getInfo returns only the cluster's part.
 func (s *server) getInfo(w http.ResponseWriter, r *request) error {
-	st := s.node.Status()
+	st := s.statusAfterStart(r.Context())
 	info := map[string]json.RawMessage{}
 	var warnings []string
 	if err := s.engine.getJSON(r.Context(), s.engine.path(r, "/info"), &info); err != nil {

@@ -173,7 +173,9 @@ func TestAutolock(t *testing.T) {
 		refused(t, h.Shoal("swarm", "unlock-key"), "no unlock key is set")
 		diskAt(t, 3, h)
 		restart(t, h)
-		hasState(t, h, "active")
+		if got := lockState(h); got != "active" {
+			t.Errorf("as soon as the daemon answers, the node is %s", got)
+		}
 		illegible(t, h, "very-private-name")
 		out := testbed.Must(t, h.Shoal("swarm", "update", "--autolock=true"))
 		key := unlockKey(t, h)
