@@ -25,16 +25,7 @@ const (
 // backups compares full backups to a directory with Debian's restic, on the files of an idle PostgreSQL. It then adds
 // random data to the volume, to show how time and memory grow.
 func backups(ctx context.Context, l *lab) error {
-	return withMany(ctx, l, 1, 0, func(m *many) error {
-		dir, err := os.MkdirTemp("", "shoal-bench-")
-		if err != nil {
-			return err
-		}
-		defer func() { _ = os.RemoveAll(dir) }()
-		app, err := newPointApp(ctx, m, dir)
-		if err != nil {
-			return err
-		}
+	return withPointApp(ctx, l, func(app *pointApp) error {
 		b := backupLab{app}
 		if err := b.prepareTargets(ctx); err != nil {
 			return err

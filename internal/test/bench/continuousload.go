@@ -80,6 +80,7 @@ func (a *continuousApp) reportSteadyLoad(ctx context.Context) error {
 		api.MomentAccuracy)
 	reportTarget("the longest pause", milliseconds(longestPause), maxContinuousPause)
 	reportLimit("Requests to S3 a minute", float64(len(duringLoad))/a.options.load.Minutes(), maxRequestsPerMinute)
+	fmt.Printf("All requests, by kind: %v\n", countByKind(duringLoad))
 	fmt.Printf("Sent %s MB, of which about %s MB are uploads; a day has %s GB, without further bases\n",
 		digits(sent/1e6), digits(uploads/1e6), digits(sent*perDay/1e9))
 	if err := a.reportGaps(ctx, began); err != nil {

@@ -32,6 +32,15 @@ func momentsIn(requests []backupservers.Request) (all []storedMoment) {
 	return all
 }
 
+// countByKind counts requests by their method and the folder of their object.
+func countByKind(requests []backupservers.Request) map[string]int {
+	counts := map[string]int{}
+	for _, r := range requests {
+		counts[r.Method+" "+path.Base(path.Dir(r.Path))]++
+	}
+	return counts
+}
+
 func bytesOf(requests []backupservers.Request) (bytes int64) {
 	for _, r := range requests {
 		bytes += r.Bytes

@@ -51,16 +51,7 @@ volumes:
 // restorePoints measures what a restore point costs a deployment and a database under load, and how long a rollback with
 // data takes.
 func restorePoints(ctx context.Context, l *lab) error {
-	return withMany(ctx, l, 1, 0, func(m *many) error {
-		dir, err := os.MkdirTemp("", "shoal-bench-")
-		if err != nil {
-			return err
-		}
-		defer func() { _ = os.RemoveAll(dir) }()
-		app, err := newPointApp(ctx, m, dir)
-		if err != nil {
-			return err
-		}
+	return withPointApp(ctx, l, func(app *pointApp) error {
 		return app.compare(ctx, min(l.rounds, 3))
 	})
 }
@@ -74,6 +65,22 @@ type pointApp struct {
 	version int
 	// builds makes a deployment build its image.
 	builds bool
+}
+
+// withPointApp runs a benchmark on a server that has the project.
+func withPointApp(ctx context.Context, l *lab, run func(*pointApp) error) error {
+	return withMany(ctx, l, 1, 0, func(m *many) error {
+		dir, err := os.MkdirTemp("", "shoal-bench-")
+		if err != nil {
+			return err
+		}
+		defer func() { _ = os.RemoveAll(dir) }()
+		app, err := newPointApp(ctx, m, dir)
+		if err != nil {
+			return err
+		}
+		return run(app)
+	})
 }
 
 func newPointApp(ctx context.Context, m *many, dir string) (*pointApp, error) {
@@ -253,16 +260,7 @@ func reportTarget(what string, ms float64, limit time.Duration) {
 // steadyPoints measures what a restore point costs a deployment at 100 transactions a second, without and with a continuous
 // backup, which knows the changed blocks.
 func steadyPoints(ctx context.Context, l *lab) error {
-	return withMany(ctx, l, 1, 0, func(m *many) error {
-		dir, err := os.MkdirTemp("", "shoal-bench-")
-		if err != nil {
-			return err
-		}
-		defer func() { _ = os.RemoveAll(dir) }()
-		app, err := newPointApp(ctx, m, dir)
-		if err != nil {
-			return err
-		}
+	return withPointApp(ctx, l, func(app *pointApp) error {
 		app.db.loadArgs = []string{"--rate=100"}
 		if _, err := app.timeDeployment(api.PointsAuto)(ctx); err != nil {
 			return err
@@ -283,7 +281,7 @@ func steadyPoints(ctx context.Context, l *lab) error {
 		title := fmt.Sprintf("A new image beside PostgreSQL at 100 transactions a second (%d rounds)", rounds)
 		printTable(os.Stdout, title, []string{"ms for shoal up", "ms without a commit"}, []*subject{never, plain, followed})
 		reportTarget("with a continuous backup, a point adds", median(followed.column(0))-median(never.column(0)), time.Second)
-		_, err = app.db.verify(ctx)
+		_, err := app.db.verify(ctx)
 		return err
 	})
 }
