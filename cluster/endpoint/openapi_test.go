@@ -18,7 +18,7 @@ import (
 	"github.com/docker/docker/api/types/filters"
 )
 
-var update = flag.Bool("update", false, "write docs/openapi.json and docs/reference/api.md")
+var update = flag.Bool("update", false, "write docs/openapi.json")
 
 // object is a JSON object of the OpenAPI document.
 type object = map[string]any
@@ -40,6 +40,14 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 	}
 	if got, _ := os.ReadFile(file); !bytes.Equal(got, want.Bytes()) {
 		t.Error("docs/openapi.json is stale: run go test ./cluster/endpoint -run OpenAPI -update")
+	}
+}
+
+func TestRightsAndPlacementsAreDescribed(t *testing.T) {
+	for _, s := range All() {
+		if describeRights(s.Rights) == "" || placements[s.RunsOn] == "" {
+			t.Errorf("the rights or the placement of %s have no description", s.Name)
+		}
 	}
 }
 

@@ -42,6 +42,9 @@ func parseCommandReference(page string) map[string]*manualCommand {
 			commands[heading[1]] = current
 		} else if option := optionRow.FindStringSubmatch(line); option != nil {
 			current.names = append(current.names, strings.Fields(option[1]+" "+option[2])...)
+		} else if strings.HasPrefix(line, "From [") {
+			_, shared, _ := strings.Cut(line, "): ")
+			current.names = append(current.names, strings.Split(strings.ReplaceAll(shared, "`", ""), ", ")...)
 		} else if aliases, ok := strings.CutPrefix(line, "Aliases: "); ok {
 			current.names = append(current.names, strings.Split(aliases, ", ")...)
 		} else if strings.HasPrefix(previous, "    # ") {
