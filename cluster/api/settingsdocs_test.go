@@ -13,19 +13,19 @@ var update = flag.Bool("update", false, "write the tables in docs/reference/labe
 
 // settingPages maps reference pages to the settings that they explain. A name also covers the labels below it.
 var settingPages = map[string][]string{
-	"firewall.md#allowed-clients-network-policies": {"allow-from"},
-	"autoscaling.md": {"autoscale", "idle", "wake"},
-	"updates.md#canary-and-blue-green-deployments":    {"canary"},
-	"multi-site.md#edge-nodes":                        {"stay"},
-	"exclusive-tasks.md":                              {"exclusive"},
-	"firewall.md#publishing-a-port-on-one-ip-address": {"host-ip"},
-	"gitops.md#automatic-image-updates":               {"follow"},
-	"sidecars.md#lifecycle-hooks":                     {"pre-start", "post-start", "pre-stop"},
-	"deployments.md#migrations-shoalbefore":           {"before"},
-	"updates.md#readiness":                            {"ready", "start-timeout"},
-	"schedules.md":                                    {"schedule"},
-	"sidecars.md":                                     {"sidecar", "sidecar-of", "sidecars", "ipc"},
-	"multi-site.md#zone-aware-routing":                {"prefer"},
+	"firewall.md#allowed-clients-network-policies":     {"allow-from"},
+	"scaling.md#autoscaling":                           {"autoscale", "idle", "wake"},
+	"deployments.md#canary-and-blue-green-deployments": {"canary"},
+	"multi-site.md#edge-nodes":                         {"stay"},
+	"failures.md#exclusive-tasks":                      {"exclusive"},
+	"firewall.md#publishing-a-port-on-one-ip-address":  {"host-ip"},
+	"gitops.md#automatic-image-updates":                {"follow"},
+	"sidecars.md#lifecycle-hooks":                      {"pre-start", "post-start", "pre-stop"},
+	"deployments.md#migrations-shoalbefore":            {"before"},
+	"deployments.md#readiness":                         {"ready", "start-timeout"},
+	"../guides/cron-jobs.md":                           {"schedule"},
+	"sidecars.md":                                      {"sidecar", "sidecar-of", "sidecars", "ipc"},
+	"multi-site.md#zone-aware-routing":                 {"prefer"},
 }
 
 // TestSettingsAreDocumented checks that the manual's table of labels matches KnownSettings.
