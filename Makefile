@@ -223,7 +223,7 @@ test-vm: setup build ## run a short story on Debian's stock kernels under qemu (
 bench-peers: ## compare placement with Docker Swarm's scheduler, and small durable writes with etcd
 	@scripts/bench-peers.sh
 
-screenshots: setup browser build tools ## take the pictures of the README and docs/reference/console.md (as root)
+screenshots: setup browser build tools ## take the pictures of the README and docs/guides/console.md (as root)
 	@scripts/screenshots.sh
 	SHOAL_PICTURES=$(CURDIR)/docs/images SHOAL_BIN=$(CURDIR)/bin/shoal $(GO) test -count=1 -run 'TestReadmePictures$$' ./internal/test/e2e
 

@@ -71,7 +71,7 @@ type RaftConfig struct {
 
 	// ElectionTimeout is how long followers wait for the leader before they start an election. The default is
 	// 300 ms in a LAN. The leader sends heartbeats every 50 ms, so at least five heartbeats in a row
-	// must be lost to cause an election. See DESIGN.md for measurements.
+	// must be lost to cause an election.
 	ElectionTimeout time.Duration
 
 	// SnapshotCheck is how often raft checks whether a snapshot is due. The default is 5 s.

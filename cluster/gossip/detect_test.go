@@ -12,8 +12,7 @@ import (
 	"github.com/shoal-cluster/shoal/internal/test/repeat"
 )
 
-// distribution logs the median, the percentiles and the maximum of the measured durations. DESIGN.md quotes
-// these results.
+// distribution logs the median, the percentiles and the maximum of the measured durations.
 func distribution(t *testing.T, what string, all []time.Duration) {
 	t.Helper()
 	slices.Sort(all)
@@ -290,7 +289,7 @@ func TestHintIsNotBelieved(t *testing.T) {
 	})
 }
 
-// TestTrafficAtRest logs the gossip traffic of an idle cluster. DESIGN.md quotes these results.
+// TestTrafficAtRest logs the gossip traffic of an idle cluster.
 func TestTrafficAtRest(t *testing.T) {
 	for _, nodes := range []int{3, 50} {
 		skipLargeIfShort(t, nodes)

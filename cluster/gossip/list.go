@@ -14,8 +14,7 @@ import (
 
 // These constants configure memberlist, so that it suspects nodes quickly. A false suspicion
 // costs one packet from each node and has no other effect, so these values are much more aggressive than
-// would be safe if memberlist alone decided that a node has failed. DESIGN.md has the calculation and the
-// measurements.
+// would be safe if memberlist alone decided that a node has failed.
 const (
 	// probeInterval is the time between a node's memberlist probes. In a cluster of n nodes, each of the n-1
 	// other nodes probes a given node once every n-1 intervals. Every node is therefore probed about once per

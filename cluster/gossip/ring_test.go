@@ -72,7 +72,7 @@ func TestRingFindsBrokenPaths(t *testing.T) {
 	}
 }
 
-// TestRingFindsLostHosts also logs the times without the ring. DESIGN.md quotes them.
+// TestRingFindsLostHosts also logs the times without the ring.
 func TestRingFindsLostHosts(t *testing.T) {
 	for _, nodes := range []int{2, 3, repeat.Times(6, 6, 20)} {
 		for _, inRing := range []int{0, nodes} {

@@ -33,7 +33,7 @@ type Field struct {
 // them, and a test compares them with the schema of the specification.
 var Fields = []Field{
 	{"version", Honored, "any version is accepted; the field is not required"},
-	{"name", Honored, "causes a warning if it differs from the stack name given on the command line"},
+	{"name", Honored, "a stack name on the command line takes precedence"},
 	{"include", Honored, ""},
 	{"include[].path", Honored, ""},
 	{"include[].env_file", Honored, ""},
@@ -202,7 +202,7 @@ var Fields = []Field{
 	{"services.*.image", Honored, ""},
 	{"services.*.init", Honored, ""},
 	{"services.*.ipc", Warned, "only service:NAME is honored, which makes the service a sidecar"},
-	{"services.*.isolation", Honored, ""},
+	{"services.*.isolation", Honored, "only default is accepted; the other values are for Windows"},
 	{"services.*.label_file", Honored, ""},
 	{"services.*.labels", Honored, "labels of the containers; set labels of the service in deploy.labels"},
 	{"services.*.links", Warned, "services on the same network find each other by name, but the alias of a link does not resolve"},

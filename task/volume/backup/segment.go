@@ -15,7 +15,7 @@ import (
 	"github.com/shoal-cluster/shoal/task/volume/tree"
 )
 
-// A segment has the changes of one pause, for all volumes that were read in it, so that it takes one request. The manual
+// A segment has the changes of one pause, for all volumes that were read in it, so that it takes one request. DESIGN.md
 // describes the format.
 
 const (

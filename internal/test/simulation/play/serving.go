@@ -44,7 +44,7 @@ func (r *Run) Running(service string) []Container {
 func (r *Run) CheckServing(name string) error { return r.checkServing(name, 0) }
 
 // CheckServingAfter is like CheckServing for a command that began in the state before. If the command made an update,
-// as many replicas may lack a node as before it, provided that another replica serves; see docs/reference/updates.md.
+// as many replicas may lack a node as before it, provided that another replica serves; see docs/reference/deployments.md.
 func (r *Run) CheckServingAfter(before *store.View, name string) error {
 	old, existed := before.Services.One(store.ByName, name)
 	s, exists := r.State().Services.One(store.ByName, name)
@@ -142,7 +142,7 @@ func HasSpec(c engine.Container, spec *swarm.ServiceSpec) bool {
 	return slices.Contains([]string{wanted.Image, name, c.ImageID}, c.Image) && !slices.ContainsFunc(wanted.Env, lacks)
 }
 
-// Ready reports whether a container is ready as docs/reference/updates.md defines it.
+// Ready reports whether a container is ready as docs/reference/deployments.md defines it.
 func Ready(c engine.Container, spec *swarm.ServiceSpec) bool {
 	switch {
 	case !c.Running || c.Stopping:

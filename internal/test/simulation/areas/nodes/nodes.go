@@ -1,7 +1,7 @@
 // Package nodes is the simulation's area for the life of nodes and of the cluster itself: joining, roles, removal, lost
 // and cloned hosts, tokens, certificates, autolock, cluster backups, recovery and upgrades.
 //
-// The operator follows docs/reference/nodes.md and docs/reference/recovery.md. A procedure that a fault interrupts is completed after
+// The operator follows docs/reference/nodes.md and docs/reference/failures.md. A procedure that a fault interrupts is completed after
 // the last step of the story.
 package nodes
 

@@ -122,7 +122,7 @@ func (a *area) callWebhook(r *play.Run, args story.Args) {
 	case isFollowed && err == nil:
 		a.checkServing(r, claim, a.wantsOfFile(v, head.file, gitStack), false)
 	case hasUndonePromotion && g.Last.Commit == head.hash:
-		// Such a deployment fails; see docs/reference/updates.md.
+		// Such a deployment fails; see docs/reference/deployments.md.
 	case isFollowed && hasEndedCanary(v, head.hash, head.file):
 		r.Reach("checked: an ended canary is drift")
 	case isFollowed && a.works(head.file) && a.commitMustWork(r) && !hasFailingLeftover(v, gitStack, head.file):

@@ -17,7 +17,7 @@ const (
 	removed  = "removed"  // the Docker volume is removed
 )
 
-// damage is what the adversary has done to a volume, and what shoal must do about it (docs/reference/volume-safety.md).
+// damage is what the adversary has done to a volume, and what shoal must do about it (docs/reference/volumes.md).
 type damage struct {
 	at time.Time
 	// hitHome is true if the adversary has ever destroyed data that was in use.
