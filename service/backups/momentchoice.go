@@ -58,14 +58,10 @@ func chooseInHistory(ctx context.Context, index *moments.Index, h backuprules.Hi
 	m, isFound, err := index.Find(ctx, moments.Query{History: h, At: r.At, Affects: func(g api.TimelineGap) bool { return g.AffectsStack(r.Stack) }})
 	hasScheduled := noScheduled == nil
 	if gap, isGap := errors.AsType[*moments.GapError](err); isGap {
-		isCopiedTime := !r.At.IsZero() && r.At.Sub(scheduled.At()) <= api.MomentAccuracy
-		// Nothing closes the last gap of a continuous backup that was turned off.
-		lastMoment, _, _ := moments.ParseID(gap.Before)
-		isAfterTimeline := gap.MayHaveEnded && scheduled.oldestData().After(lastMoment)
-		if hasScheduled && (isCopiedTime || isAfterTimeline) {
+		if hasScheduled && gap.IsBridgedBy(scheduled.oldestData(), scheduled.At(), r.At) {
 			return scheduled, nil
 		}
-		return Backup{}, describeGap(gap, r.At, scheduled)
+		return Backup{}, gap.Refusal(r.At, scheduled.ID)
 	}
 	switch {
 	case err != nil:
@@ -75,17 +71,6 @@ func chooseInHistory(ctx context.Context, index *moments.Index, h backuprules.Hi
 	}
 	b, err := backupOf(m)
 	return b.withNewerData(all), err
-}
-
-// describeGap returns the refusal of a time in a gap. scheduled is the last scheduled backup before it, or the zero value.
-func describeGap(gap *moments.GapError, at time.Time, scheduled Backup) error {
-	advice := "choose a time outside the gap"
-	if gap.Before != "" {
-		advice += ", or accept older data with --at " + gap.Before
-	} else if scheduled.ID != "" {
-		advice += ", or an earlier backup with --at " + scheduled.ID
-	}
-	return fmt.Errorf("--at %s: %w; %s", at.UTC().Format(timeFormat), gap, advice)
 }
 
 // oldestData returns the time at which the first data of a backup was read.

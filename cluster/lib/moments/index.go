@@ -142,6 +142,30 @@ func (e *GapError) Error() string {
 	return text
 }
 
+// IsBridgedBy reports whether a scheduled backup, whose data was read between two times, can stand for the wanted time.
+// The zero time wants the newest data.
+func (e *GapError) IsBridgedBy(began, ended, wanted time.Time) bool {
+	// Nothing closes the last gap of a continuous backup that was turned off.
+	lastMoment, _, _ := ParseID(e.Before)
+	isAfterTimeline := e.MayHaveEnded && began.After(lastMoment)
+	return isAfterTimeline || !wanted.IsZero() && wanted.Sub(ended) <= api.MomentAccuracy
+}
+
+// Refusal returns the error for a user who wants a time in the gap. scheduled is the ID of the last scheduled backup
+// before that time, or "".
+func (e *GapError) Refusal(wanted time.Time, scheduled string) error {
+	advice := "choose a time outside the gap"
+	if e.Before != "" {
+		advice += ", or accept older data with --at " + e.Before
+	} else if scheduled != "" {
+		advice += ", or an earlier backup with --at " + scheduled
+	}
+	if wanted.IsZero() {
+		return fmt.Errorf("%w; %s", e, advice)
+	}
+	return fmt.Errorf("--at %s: %w; %s", wanted.UTC().Format(TimeFormat), e, advice)
+}
+
 // TimeFormat is the layout of times in messages.
 const TimeFormat = time.DateTime + " MST"
 

@@ -337,17 +337,10 @@ func (c *chooser) findMoment(ctx context.Context, scheduled Snapshot) (_ moments
 	affects := func(g api.TimelineGap) bool { return g.AffectsVolume(c.volume) }
 	m, isFound, err := c.index.Find(ctx, moments.Query{History: c.cluster.list.chosen, At: c.At, Affects: affects})
 	if gap, isGap := errors.AsType[*moments.GapError](err); isGap {
-		// Nothing closes the last gap of a continuous backup that was turned off.
-		lastMoment, _, _ := moments.ParseID(gap.Before)
-		isAfterTimeline := gap.MayHaveEnded && scheduled.Time.After(lastMoment)
-		if scheduled.ID != "" && (c.At.Sub(scheduled.Time) <= api.MomentAccuracy || isAfterTimeline) {
+		if scheduled.ID != "" && gap.IsBridgedBy(scheduled.Time, scheduled.Time, c.At) {
 			return m, false, nil
 		}
-		advice := "choose a time outside the gap"
-		if gap.Before != "" {
-			advice += ", or accept older data with --at " + gap.Before
-		}
-		return m, false, fmt.Errorf("--at %s: %w; %s", c.At.UTC().Format(moments.TimeFormat), gap, advice)
+		return m, false, gap.Refusal(c.At, "")
 	}
 	if isFound || err != nil && !errors.Is(err, moments.ErrUnreadable) {
 		return m, isFound, err
