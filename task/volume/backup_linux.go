@@ -140,14 +140,18 @@ func (a *Agent) restore(ctx context.Context, job api.VolumeJob, progress *atomic
 		return r, err
 	}
 	read := func(dir string) (api.VolumeSnapshot, error) {
-		if need, free := uint64(chosen.Shown.Bytes), freeSpace(dir); need > free {
-			return api.VolumeSnapshot{}, fmt.Errorf("the disk is too full to restore %s: the backup has %s, and %s are free",
-				job.Source, units.HumanSize(float64(need)), units.HumanSize(float64(free)))
+		checkSize := func(need int64) error {
+			if free := freeSpace(dir); uint64(need) > free {
+				return fmt.Errorf("the disk is too full to restore %s: the backup has %s, and %s are free",
+					job.Source, units.HumanSize(float64(need)), units.HumanSize(float64(free)))
+			}
+			return nil
 		}
 		from, stats, err := chosen.Repository.Restore(ctx, chosen.ID, dir, backup.ReadOptions{
-			Limit:    int64(job.Limit),
-			Progress: func(s backup.Stats) { progress.Store(uint64(s.Processed)) },
-			Partial:  job.Partial,
+			Limit:     int64(job.Limit),
+			Progress:  func(s backup.Stats) { progress.Store(uint64(s.Processed)) },
+			Partial:   job.Partial,
+			CheckSize: checkSize,
 		})
 		if errors.Is(err, backup.ErrPartlyReadable) && job.Backup.Folder == "" {
 			err = fmt.Errorf("%w; add --partial to restore the rest, or choose another backup with --backup", err)

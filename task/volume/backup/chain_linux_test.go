@@ -227,6 +227,23 @@ func TestSegmentsHaveOnlyTheChanges(t *testing.T) {
 	}
 }
 
+func TestRestoreOfASegmentChecksItsSizeFirst(t *testing.T) {
+	w := newDatabase(t, newMemory())
+	write(t, w.dir, "upload", treetest.Bytes(2, 1<<20))
+	errNoRoom := errors.New("no room")
+	var size int64
+	checkSize := func(bytes int64) error {
+		size = bytes
+		return errNoRoom
+	}
+	dir := t.TempDir()
+	_, _, err := w.volume.Restore(t.Context(), w.round().ID, dir, ReadOptions{CheckSize: checkSize})
+	if !errors.Is(err, errNoRoom) || size != 5<<20 {
+		t.Errorf("the check got %d bytes, want %d; the restore returned %v", size, 5<<20, err)
+	}
+	must(t, checkEmpty(dir))
+}
+
 func TestChainNeedsABaseOnceItsReplayIsExpensive(t *testing.T) {
 	now := time.Now()
 	for _, c := range []struct {

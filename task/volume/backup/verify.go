@@ -18,6 +18,8 @@ type ReadOptions struct {
 	// Partial reads the undamaged part of a damaged snapshot instead of failing. Stats.Damage lists the data
 	// that could not be read.
 	Partial bool
+	// CheckSize, if set, gets the number of bytes that will be written, before any is downloaded. Its error ends the read.
+	CheckSize func(bytes int64) error
 }
 
 // Verify does a dry run of restoring a snapshot: it performs every step except writing the files. If this
@@ -106,6 +108,11 @@ func (r *Repository) read(ctx context.Context, id string, o ReadOptions, write f
 	for p, id := range c.fileExtents {
 		uses[id] = append(uses[id], p)
 		progress.stats.Total += p.extent.Length
+	}
+	if o.CheckSize != nil {
+		if err := o.CheckSize(progress.stats.Total); err != nil {
+			return c.Snapshot, nil, progress.stats, err
+		}
 	}
 	err = r.download(ctx, c.index, c.chunks, &progress, func(id chunkID, chunk []byte) error {
 		for _, p := range uses[id] {
