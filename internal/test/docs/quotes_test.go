@@ -11,11 +11,15 @@ import (
 var quotes = []struct{ page, quote, source, figure string }{
 	{"README.md", `make test .*\(at most (\d+) minutes`, "internal/test/README.md", "`make test` .* \\| at most (\\d+) minutes"},
 	{"README.md", `engines ([\d.]+ to \d+) are tested`, "docs/reference/compatibility.md", `engines \| ([\d.]+ to \d+)\.`},
-	{"README.md", `the next write succeeds after ([\d.]+) s`, "docs/benchmarks.md", `leader's daemon killed .*? \| ([\d.]+) \|`},
-	{"README.md", `host fails, that takes ([\d.]+) s`, "docs/benchmarks.md", `leader's host lost, .*? \| ([\d.]+) \|`},
-	{"README.md", `run elsewhere after ([\d.]+) s`, "docs/benchmarks.md", `its tasks run elsewhere \| ([\d.]+) \|`},
-	{"README.md", `(\d+) MB of memory`, "docs/benchmarks.md", `with one route \| (\d+) MB`},
-	{"README.md", `([\d.]+) times as many small requests`, "docs/benchmarks.md", `([\d.]+) times as many as nginx`},
+	{"README.md", `run elsewhere after ([\d.]+) s`, "docs/benchmarks.md", `until its tasks run again \| ([\d.]+) s`},
+	{"README.md", `elsewhere after .*, ([\d.]+) times`, "docs/benchmarks.md", `until its tasks run again .* ([\d.]+) times better`},
+	{"README.md", `replaced (\d+) times sooner`, "docs/benchmarks.md", `until its tasks run again .* (\d+)\.\d times better`},
+	{"README.md", `the next write succeeds after ([\d.]+) s`, "docs/benchmarks.md", `until a write succeeds \| ([\d.]+) s`},
+	{"README.md", `write succeeds after .*, ([\d.]+) times`, "docs/benchmarks.md", `until a write succeeds .* ([\d.]+) times better`},
+	{"README.md", `interval is ([\d.]+) times`, "docs/benchmarks.md", `rolling update, with a health check .* ([\d.]+) times better`},
+	{"README.md", `finishes (\d+) times sooner`, "docs/benchmarks.md", `rolling update, with a health check .* (\d+)\.\d times better`},
+	{"README.md", `([\d.]+) times as much as in Docker Swarm`, "docs/benchmarks.md", `CPU time .*\*\*([\d.]+) times worse`},
+	{"README.md", `([\d.]+) times as many small requests`, "docs/benchmarks.md", `64 persistent connections .* ([\d.]+) \|`},
 }
 
 // TestQuotes checks that documentation pages that repeat a number agree on its value.
