@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"io"
@@ -157,7 +158,9 @@ func commonOptions(s *invocation) []optionRow {
 			}
 		}
 	}
-	slices.SortFunc(common, func(a, b optionRow) int { return strings.Compare(a.names, b.names) })
+	slices.SortFunc(common, func(a, b optionRow) int {
+		return cmp.Or(cmp.Compare(a.names, b.names), cmp.Compare(a.description, b.description))
+	})
 	return common
 }
 

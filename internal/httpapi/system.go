@@ -162,7 +162,7 @@ func (s *server) getVersion(w http.ResponseWriter, r *request) error {
 	return writeJSON(w, http.StatusOK, v)
 }
 
-// startTime is how long Docker's daemon waits for its swarm before it answers any request.
+// startTime is how long a node counts as starting. Each request waits only for a part of it; see awaitStart.
 const startTime = 20 * time.Second
 
 // statusAfterStart returns the node's status, and first waits for a node that has just started: scripts for

@@ -7,3 +7,4 @@ CREATE TABLE IF NOT EXISTS orders (
 
 -- The column is optional, because old orders have no upload, and the old version takes orders during the update.
 ALTER TABLE orders ADD COLUMN IF NOT EXISTS upload text;
+ALTER TABLE orders ALTER COLUMN upload DROP NOT NULL;

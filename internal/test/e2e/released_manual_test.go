@@ -40,6 +40,8 @@ func parseCommandReference(page string) map[string]*manualCommand {
 		if heading := commandHeading.FindStringSubmatch(line); heading != nil {
 			current = &manualCommand{}
 			commands[heading[1]] = current
+		} else if line == "## Common options" {
+			current = &manualCommand{} // Each command lists these options again.
 		} else if option := optionRow.FindStringSubmatch(line); option != nil {
 			current.names = append(current.names, strings.Fields(option[1]+" "+option[2])...)
 		} else if strings.HasPrefix(line, "From [") {

@@ -47,7 +47,7 @@ func upgradeShop(t *testing.T, h *testbed.Host, commit string) {
 	contains(t, testbed.Must(t, placeOrder()), "Placed order 2")
 
 	t.Log("the worker ships an order without an upload, such as one that the old version took during the update")
-	const waitingOrder = "INSERT INTO orders (upload) VALUES ('')"
+	const waitingOrder = "INSERT INTO orders DEFAULT VALUES"
 	testbed.Must(t, folder.Shell(fmt.Sprintf("shoal exec shop_db -- psql -U postgres -c %q", waitingOrder)))
 	shown(t, func() testbed.Result { return folder.Shell(curl + "https://shop.test") }, "Orders shipped: 3")
 
