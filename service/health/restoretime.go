@@ -26,6 +26,9 @@ var (
 // firstYear is earlier than all backups. It keeps out the zero time, which stands for the newest backup.
 const firstYear = 2000
 
+// clockTolerance allows for a clock that is behind the clocks of the cluster.
+const clockTolerance = time.Minute
+
 // ParseAt reads the value of --at, which is a time, an age, or the ID of a backup or a moment. A time without seconds is
 // the start of that minute, and a date is the end of that day.
 func ParseAt(text string, now time.Time) (at time.Time, id string, _ error) {
@@ -36,7 +39,7 @@ func ParseAt(text string, now time.Time) (at time.Time, id string, _ error) {
 	age, err := parse.Duration(trimmed)
 	switch {
 	case err != nil || strings.Trim(trimmed, "+-0") == "":
-		at, err = parseTime(trimmed)
+		at, err = parseTime(trimmed, now)
 	case age < 0:
 		err = fmt.Errorf("an age must not be negative: write %s for that long ago", strings.TrimPrefix(trimmed, "-"))
 	default:
@@ -51,7 +54,7 @@ func ParseAt(text string, now time.Time) (at time.Time, id string, _ error) {
 	return at.UTC(), "", nil
 }
 
-func parseTime(text string) (time.Time, error) {
+func parseTime(text string, now time.Time) (time.Time, error) {
 	parts := timeAndZone().FindStringSubmatch(text)
 	if parts == nil {
 		return time.Time{}, errNoTime
@@ -75,6 +78,15 @@ func parseTime(text string) (time.Time, error) {
 	at := time.Date(clock.Year(), clock.Month(), clock.Day(), clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), zone)
 	if !isDate && !occursOnce(at, clock) {
 		return time.Time{}, fmt.Errorf("the clocks in %s were changed, so this time was skipped or occurred twice: use an offset such as +01:00", zone)
+	}
+	begins := at
+	if isDate {
+		begins = at.AddDate(0, 0, -1)
+	}
+	if begins.Sub(now) > clockTolerance {
+		// This is usually a local time without its zone. The newest data would have the mistake that the user wants to undo.
+		return time.Time{}, fmt.Errorf("this time is in the future: it is now %s; a time without a zone is in UTC, "+
+			"and you get the newest data without --at", now.UTC().Format(moments.TimeFormat))
 	}
 	return at, nil
 }

@@ -11,6 +11,8 @@ func TestParseAt(t *testing.T) {
 	for text, want := range map[string]string{
 		"2d":                             "2026-05-15 12:00:00",
 		"2026-05-01":                     "2026-05-01 23:59:59.999",
+		"2026-05-17":                     "2026-05-17 23:59:59.999",
+		"2026-05-17 13:30 +02:00":        "2026-05-17 11:30:00",
 		"2026-05-01 +02:00":              "2026-05-01 21:59:59.999",
 		"2026-05-01 14:30":               "2026-05-01 14:30:00",
 		"2026-05-01 4:30Z":               "2026-05-01 04:30:00",
@@ -41,6 +43,8 @@ func TestParseAt(t *testing.T) {
 		"2026-02-30 14:30":               "no such date",
 		"2026-10-25 02:30 Europe/Berlin": "occurred twice",
 		"2026-03-29 02:30 Europe/Berlin": "skipped",
+		"2026-05-17 13:30":               "in the future: it is now 2026-05-17 12:00:00 UTC",
+		"2026-05-18":                     "in the future",
 		"0001-01-01 00:00":               "that old",
 	} {
 		if _, _, err := ParseAt(text, now); err == nil || !strings.Contains(err.Error(), want) {

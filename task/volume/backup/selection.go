@@ -39,7 +39,8 @@ func (m manifest) selectPaths(patterns []string) (manifest, error) {
 			}
 		}
 		if !found {
-			return manifest{}, fmt.Errorf("%w %q: paths start at the top of the volume, not at its mount point", ErrNoFile, given)
+			return manifest{}, fmt.Errorf("%w %q: paths start at the top of the volume, not at its mount point; "+
+				"for a file that was deleted, choose an earlier time with --at", ErrNoFile, given)
 		}
 	}
 	return m.only(selected), nil
