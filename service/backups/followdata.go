@@ -228,9 +228,7 @@ func (f *follower) endRead(read map[string]*chain, results []volumes.Saved, tick
 		if r.Err != nil {
 			continue
 		}
-		if c.hasData() && c.head != c.headBase { // The first changes of a chain are those of a longer time.
-			f.addedBytes += r.Snapshot.Added
-		}
+		f.countChanges(c, r.Snapshot)
 		c.head = r.Snapshot.ID
 		c.changes = r.Repository.Changes
 		c.needsBase = c.needsBase || c.changes.NeedsBase && c.nextBase == "" && !c.basing.isRunning()

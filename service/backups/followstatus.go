@@ -113,6 +113,17 @@ func withGapForAll(t api.Timeline, from time.Time, why string) api.Timeline {
 	return t
 }
 
+// countChanges adds the next snapshot of a chain to the estimate. It leaves out the first changes of a chain, because
+// they are those of a longer time. The first estimate then starts again: it is so short that it would have no changes.
+func (r *reporter) countChanges(c *chain, next api.VolumeSnapshot) {
+	switch {
+	case c.hasData() && c.head != c.headBase:
+		r.addedBytes += next.Added
+	case r.status.MeasuredFor == 0 && next.ID != c.head:
+		r.measuredFrom = time.Time{}
+	}
+}
+
 // estimate returns what a day of changes adds to the target. New bases add about a third to the changes.
 func (f *follower) estimate(now time.Time) (bytesPerDay uint64, measuredFor time.Duration) {
 	const day = 24 * time.Hour
