@@ -36,7 +36,7 @@ func upgradeShop(t *testing.T, h *testbed.Host, commit string) {
 	folder.Write("old.tar", string(archive))
 	folder.Write("db_password.txt", "example")
 	testbed.Must(t, folder.Shell("tar -xf old.tar && shoal env set DB_PASSWORD=example && shoal up"))
-	defer func() { testbed.Must(t, folder.Shoal("down", "--volumes", "--yes")) }()
+	defer func() { testbed.Must(t, folder.Shoal("down", "--volumes")) }()
 	shown(t, placeOrder, "Placed order 1")
 
 	testbed.Must(t, folder.Shell("rm -r ./*"))
@@ -48,7 +48,7 @@ func upgradeShop(t *testing.T, h *testbed.Host, commit string) {
 
 	t.Log("the worker ships an order without an upload, such as one that the old version took during the update")
 	const waitingOrder = "INSERT INTO orders DEFAULT VALUES"
-	testbed.Must(t, folder.Shell(fmt.Sprintf("shoal exec shop_db -- psql -U postgres -c %q", waitingOrder)))
+	testbed.Must(t, folder.Shell(fmt.Sprintf("shoal exec shop_web.1 -- psql -c %q", waitingOrder)))
 	shown(t, func() testbed.Result { return folder.Shell(curl + "https://shop.test") }, "Orders shipped: 3")
 
 	t.Log("the health check notices code that does not fit the database")
