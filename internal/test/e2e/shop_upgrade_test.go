@@ -58,6 +58,6 @@ func upgradeShop(t *testing.T, h *testbed.Host, commit string) {
 	}
 	folder.WriteMode("app/web", strings.Replace(string(web), "orders (upload)", "orders (picture)", 1), 0o755)
 	folder.Write("compose.override.yaml", "services: {web: {healthcheck: {start_period: 1s, interval: 1s}}}")
-	refused(t, folder.Shoal("up"), "unhealthy")
+	refused(t, folder.Shoal("up"), "health check", `column "picture"`, "was rolled back")
 	contains(t, testbed.Must(t, placeOrder()), "Placed order 4")
 }
