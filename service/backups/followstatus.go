@@ -22,6 +22,8 @@ type reporter struct {
 	// addedBytes counts the changes that were uploaded since measuredFrom.
 	addedBytes   uint64
 	measuredFrom time.Time
+	// wasRestarted lets the first estimate start again only once, because a command waits for it.
+	wasRestarted bool
 	pruneProblem string
 }
 
@@ -119,8 +121,8 @@ func (r *reporter) countChanges(c *chain, next api.VolumeSnapshot) {
 	switch {
 	case c.hasData() && c.head != c.headBase:
 		r.addedBytes += next.Added
-	case r.status.MeasuredFor == 0 && next.ID != c.head:
-		r.measuredFrom = time.Time{}
+	case r.status.MeasuredFor == 0 && next.ID != c.head && !r.wasRestarted:
+		r.measuredFrom, r.wasRestarted = time.Time{}, true
 	}
 }
 

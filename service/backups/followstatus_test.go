@@ -28,3 +28,17 @@ func TestFirstEstimateHasChanges(t *testing.T) {
 		t.Errorf("the estimate is %d bytes after %s, and a day has %d", got, f.status.MeasuredFor, written)
 	}
 }
+
+// TestFirstEstimateEnds checks a volume that gets a new base in every round.
+func TestFirstEstimateEnds(t *testing.T) {
+	began := time.Now()
+	f := &follower{}
+	f.stored.At = began
+	for passed := time.Duration(0); passed < time.Minute; passed += api.MomentEvery {
+		f.countChanges(&chain{head: "base", headBase: "base"}, api.VolumeSnapshot{ID: "changes"})
+		f.status.BytesPerDay, f.status.MeasuredFor = f.estimate(began.Add(passed))
+	}
+	if f.status.MeasuredFor == 0 {
+		t.Error("there is no estimate after a minute")
+	}
+}

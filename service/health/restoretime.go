@@ -85,8 +85,8 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 	}
 	if begins.Sub(now) > clockTolerance {
 		// This is usually a local time without its zone. The newest data would have the mistake that the user wants to undo.
-		return time.Time{}, fmt.Errorf("this time is in the future: it is now %s; a time without a zone is in UTC, "+
-			"and you get the newest data without --at", now.UTC().Format(moments.TimeFormat))
+		return time.Time{}, fmt.Errorf("this time is in the future: it is now %s; a time without a zone is in UTC; "+
+			`if this machine's clock is wrong, use an ID from "shoal backup ls TARGET"`, now.UTC().Format(moments.TimeFormat))
 	}
 	return at, nil
 }
