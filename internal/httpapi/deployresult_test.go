@@ -163,8 +163,9 @@ func TestLaterDeploymentWins(t *testing.T) {
 				// The client of the earlier deployment gets its result after the later deployment has ended.
 				onEvent := once(api.EventWriting, func() { <-laterEnded })
 				if err := s.deploy(appVersion(3), options, onEvent); !errdefs.IsConflict(err) {
-					t.Errorf("the earlier deployment ended with %v", err)
+					t.Fatalf("the earlier deployment ended with %v", err)
 				}
+				<-laterEnded // A client whose deployment was removed at once has got no event to wait in.
 				s.wantImages(c.want)
 				if c.want == "" {
 					return
