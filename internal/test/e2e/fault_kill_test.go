@@ -25,9 +25,8 @@ import (
 const (
 	// killsPerRound is how often the daemon is killed, for each unit of SHOAL_SOAK.
 	killsPerRound = 15
-	// fewestKills is how often the daemon is killed in other runs. On a busy machine, the kills continue up to
-	// killsPerRound, until the daemon has acknowledged enough changes.
-	fewestKills = 4
+	// fewestKills is how often the daemon is killed in other runs.
+	fewestKills = 6
 	writers     = 3
 	// perWriter is the maximum number of services that one test client has at a time.
 	perWriter = 3
@@ -62,9 +61,15 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		wg.Go(func() { ws[i].run(ctx) })
 	}
 
-	kills, fewest := 0, repeat.Times(fewestKills, fewestKills, killsPerRound)
+	kills := repeat.Times(fewestKills, fewestKills, killsPerRound)
 	begin := time.Now()
-	for ; kills < fewest || (kills < killsPerRound && changes.Load() < killsPerRound); kills++ {
+	for i := range kills {
+		// On a busy machine, a start can take so long that all kills would hit it. So every second kill
+		// waits until the daemon serves the clients.
+		if i%2 == 0 {
+			do(t, func(ctx context.Context) error { return startIfStopped(ctx, h) })
+			awaitChanges(t, &changes, writers)
+		}
 		killOnce(t, h, rnd)
 	}
 	t.Logf("%d kills in %s, %d acknowledged changes", kills, time.Since(begin).Round(time.Millisecond), changes.Load())
@@ -95,17 +100,30 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	traffic.check(t)
 }
 
+func startIfStopped(ctx context.Context, h *testbed.Host) error {
+	if up, err := h.ShoalRunning(); err != nil || up {
+		return err
+	}
+	return h.StartShoal(ctx)
+}
+
+// awaitChanges waits until the daemon has acknowledged n more changes.
+func awaitChanges(t *testing.T, changes *atomic.Int32, n int32) {
+	t.Helper()
+	before := changes.Load()
+	testbed.Eventually(t, patience, func() error {
+		if got := changes.Load() - before; got < n {
+			return fmt.Errorf("the daemon has acknowledged %d changes, want %d", got, n)
+		}
+		return nil
+	})
+}
+
 // killOnce starts the daemon if necessary and kills it at a random moment, possibly during startup.
 func killOnce(t *testing.T, h *testbed.Host, rnd *rand.Rand) {
 	t.Helper()
 	started := make(chan error, 1)
-	go func() {
-		if up, err := h.ShoalRunning(); err != nil || up {
-			started <- err
-			return
-		}
-		started <- h.StartShoal(context.WithoutCancel(t.Context()))
-	}()
+	go func() { started <- startIfStopped(context.WithoutCancel(t.Context()), h) }()
 	moment := time.Duration(rnd.Int64N(int64(2 * time.Second)))
 	if rnd.IntN(4) == 0 {
 		moment = time.Duration(rnd.Int64N(int64(100 * time.Millisecond)))
