@@ -67,10 +67,3 @@ func (f *findings) hidingSubnet(h HidingSubnet) {
 		"machines in the subnet and this node cannot reach each other", h.Neighborhood)
 	f.warn(CheckAddresses, subject, text, "if there are such machines, "+todo)
 }
-
-// proxySource names the reverse proxy's source range if it is not the usual one. An upgrade may have chosen it.
-func (f *findings) proxySource(isPrivate bool) {
-	if isPrivate {
-		f.ok(CheckAddresses, "reverse proxy", fmt.Sprintf("connects to tasks from %s (--http-private-source)", api.PrivateSourceRange))
-	}
-}

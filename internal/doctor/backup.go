@@ -75,6 +75,6 @@ func (f *findings) fullBackups(s api.FullBackupStatus, now time.Time) {
 		f.warn(CheckBackup, s.Target, "old backups cannot be removed: "+oneLine(o.PruneProblem), again)
 	}
 	for _, warning := range o.Warnings {
-		f.warn(CheckBackup, s.Target, oneLine(warning), `see "What is saved" in docs/reference/backups.md`)
+		f.warn(CheckBackup, s.Target, oneLine(warning), "if this matters for your data, "+again)
 	}
 }

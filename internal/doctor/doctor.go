@@ -53,6 +53,7 @@ const (
 	CheckAlerts      = "alerts"
 	CheckVolumes     = "volumes"
 	CheckAccess      = "access"
+	CheckDefaults    = "defaults"
 	CheckProduction  = "production"
 )
 
@@ -112,7 +113,6 @@ func Diagnose(f Facts) []Finding {
 		out.drift(m.Drift)
 		out.ports(m.Ports)
 		out.addresses(m.Addresses, m.Hiding)
-		out.proxySource(m.PrivateSource)
 		out.floating(m.Floating)
 		if m.NoIPv6 != "" {
 			out.warn(CheckAddresses, "IPv6", "containers on this node have no IPv6 addresses: "+m.NoIPv6, "fix the cause, then restart the "+
@@ -131,6 +131,7 @@ func Diagnose(f Facts) []Finding {
 		out.proxyPort("443/tcp", m.SelfTest.HTTPS)
 		out.failingRoutes(m.FailingRoutes)
 		out.certificateOrders(m.CertificateOrders)
+		out.defaults(m.Differences)
 		out.production(m)
 	}
 	return out

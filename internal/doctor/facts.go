@@ -90,8 +90,6 @@ type Member struct {
 	Ports       []HeldPort
 	Addresses   []api.RangeConflict // cluster networks whose IP ranges overlap ranges that this host uses for other purposes
 	Hiding      []HidingSubnet
-	// PrivateSource is true if the reverse proxy connects to tasks from a private IP address.
-	PrivateSource bool
 	// Floating lists the cluster's floating IPs. On a worker, it lists only the floating IPs that are
 	// assigned to that worker.
 	Floating []api.AddressStatus
@@ -111,8 +109,9 @@ type Member struct {
 	Receivers  []api.ReceiverSummary // the alert receivers; empty on a worker
 	EngineDisk *EngineDisk           // nil if the container engine's disk cannot be measured
 
-	// Workload is empty on a worker.
-	Workload Workload
+	// Workload and Differences are empty on a worker.
+	Workload    Workload
+	Differences []Difference
 	// SelfTest has the attempts to create a container, and to reach the routes.
 	SelfTest api.SelfTest
 	// JobLeftovers lists the webhooks and git stacks that still use the permissions of a CI job's login. It

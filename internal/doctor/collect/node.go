@@ -120,7 +120,6 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		f.Names, f.Floating, f.Conflict = nameClashes(state), n.floatingIPStatus(state), state.Node.Conflict()
 		f.Lacks = missingHostAddr(state.Node.DataPath)
 		f.Hiding = hidingSubnets(state, hostDNSServers())
-		f.PrivateSource = state.PrivateSource
 		parts.Go(func() { f.NoIPv6 = noIPv6(state) })
 		parts.Go(func() { f.Drift = n.drift(ctx, state) })
 		parts.Go(func() {
@@ -159,6 +158,7 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		f.Volumes, f.Receivers = volumeapi.In(n.Store.View()), alert.In(n.Store.View())
 		f.Unprotected = volumeapi.Unprotected(n.Store.View())
 		f.Workload = workload(n.Store.View())
+		f.Differences = differences(n.Store.View())
 		f.FailingRoutes = failingRoutes(n.Store.View())
 		f.CertificateOrders = routeapi.OrderProblems(n.Store)
 		f.JobLeftovers = jobLeftovers(n.Store.View())

@@ -29,8 +29,7 @@ func logIn(c *smtp.Client, user string, password secret.Value, local bool) error
 	turnedOff := strings.Contains(err.Error(), "5.7.139 ") || strings.Contains(err.Error(), "5.7.30 ")
 	onlyOAuth := strings.Contains(mechanisms, "XOAUTH2") && !plain && !strings.Contains(mechanisms, "LOGIN")
 	if turnedOff || onlyOAuth {
-		return fmt.Errorf("log in: %w; if the server no longer accepts passwords, "+
-			"send through an SMTP relay: see \"Microsoft 365\" in docs/reference/alerts.md", err)
+		return fmt.Errorf("log in: %w; if the server no longer accepts passwords, send through an SMTP relay", err)
 	}
 	// The error omits the user name, because some mail providers use a token as the user name.
 	return fmt.Errorf("log in: %w", err)
