@@ -101,11 +101,21 @@ func (s *stackSource) Commit(ctx context.Context) error {
 		return err
 	}
 	if len(p.previewVariables) > 0 {
-		if err := variableapi.Restore(ctx, s.Control, p.stack+api.AllPreviews, p.previewVariables, nil); err != nil {
+		if err := variableapi.Restore(ctx, s.Control, p.stack+api.AllPreviews, p.previewVariables, nil, nil); err != nil {
 			return err
 		}
 	}
-	return variableapi.Restore(ctx, s.Control, p.stack, p.variables, p.sources)
+	return variableapi.Restore(ctx, s.Control, p.stack, p.variables, p.sources, p.storedSecrets(s.View()))
+}
+
+// storedSecrets returns the secrets of a plan, once they are written.
+func (p *stackPlan) storedSecrets(v *store.View) (files []api.ReleasedFile) {
+	for _, planned := range p.files {
+		if f, exists := v.Secrets.One(store.ByName, planned.spec.Name); exists && planned.kind == api.KindSecret {
+			files = append(files, api.ReleasedFile{Kind: f.Of, Name: f.Spec.Name, ID: f.ID})
+		}
+	}
+	return files
 }
 
 // commitData replaces the data and the isolation. Real data is never without its isolation: that begins before the data

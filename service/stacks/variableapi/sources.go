@@ -10,6 +10,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/records/releases"
 	"github.com/shoal-cluster/shoal/service/rules/specs"
 )
 
@@ -213,13 +214,23 @@ func rolledBack(stored []api.Variable, from, to *api.ComposeSources, hadLocally 
 	return next
 }
 
-// Restore gives a stack the variables and the sources from a backup. sources may be nil. Other variables stay, because
-// no backup may have their values.
-func Restore(ctx context.Context, c *control.Control, stack string, variables []api.Variable, sources *api.ComposeSources) error {
+// Restore gives a stack the variables and the sources from a backup. sources may be nil. files lists the restored secrets.
+// The variables that the stack has change as in a rollback, so that a rollback undoes the restore.
+func Restore(
+	ctx context.Context, c *control.Control, stack string, variables []api.Variable, sources *api.ComposeSources, files []api.ReleasedFile,
+) error {
 	return c.Update(ctx, func(tx *store.Tx) error {
-		next := tx.VariablesOf(stack)
+		stored, from := tx.VariablesOf(stack), SourcesOf(&tx.View, stack)
+		next := stored
+		// Without a release, no rollback could bring a removed variable back.
+		isRollback := sources != nil && from != nil && releases.Last(&tx.View, stack) != nil
+		if isRollback {
+			next = rolledBack(stored, from, sources, hadLocally(&tx.View, sources, files))
+		}
 		for _, v := range variables {
-			next = with(next, v)
+			if _, isSet := api.FindVariable(stored, v.Name); !isSet || !isRollback {
+				next = with(next, v)
+			}
 		}
 		if err := put(tx, stack, next); err != nil || sources == nil {
 			return err
