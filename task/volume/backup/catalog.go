@@ -1,11 +1,13 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -83,3 +85,19 @@ func findSavedData(description []byte, volume string) (savedData, error) {
 	}
 	return savedData{}, err
 }
+
+// fullBackupIDs returns the ID of the first full backup that has each snapshot of a volume. r is the catalog. If it cannot
+// be read, the snapshots keep their own IDs, which also work.
+func (r *Repository) fullBackupIDs(ctx context.Context, volume string) map[string]string {
+	all, _ := r.Snapshots(ctx)
+	ids := map[string]string{}
+	for _, full := range slices.Backward(all) {
+		if data, err := findSavedData([]byte(full.Labels[ContentsLabel]), volume); err == nil && data.Snapshot != "" {
+			ids[data.Snapshot] = full.ID
+		}
+	}
+	return ids
+}
+
+// shownID returns the ID by which users know a snapshot. A full backup has the same ID in the lists of all its volumes.
+func (l Listing) shownID(id string) string { return cmp.Or(l.fullIDs[id], id) }

@@ -33,7 +33,7 @@ type Choice struct {
 	// Repository has the data under ID.
 	Repository *Repository
 	ID         string
-	// Shown describes the data to users. It has the ID of a moment or a full backup, if that has led to the data.
+	// Shown describes the data to users. It has the wanted ID, or else that of the moment or the full backup with the data.
 	Shown Snapshot
 	// Listing is that of Repository.
 	Listing Listing
@@ -54,7 +54,9 @@ type listed struct {
 }
 
 func (p *listed) choice(s Snapshot) Choice {
-	return Choice{Repository: p.Repository, ID: s.ID, Shown: s, Listing: p.list}
+	found := Choice{Repository: p.Repository, ID: s.ID, Shown: s, Listing: p.list}
+	found.Shown.ID = p.list.shownID(s.ID)
+	return found
 }
 
 // chooser has the repositories of a volume at one target.
@@ -179,8 +181,14 @@ func (c *chooser) openBesideOwn(ctx context.Context, own *Repository) error {
 func (c *chooser) findSnapshot(id string) (_ Choice, isFound bool) {
 	for _, p := range c.all {
 		for _, s := range p.list.Snapshots {
-			if id != "" && (s.ID == id || s.Labels[MomentLabel] == id) {
-				return p.choice(s), true
+			found := p.choice(s)
+			switch id {
+			case "":
+			case s.ID:
+				found.Shown.ID = id // The caller looks for this ID in the list.
+				return found, true
+			case found.Shown.ID, s.Labels[MomentLabel]:
+				return found, true
 			}
 		}
 	}
@@ -312,7 +320,7 @@ func (c *chooser) byTime(ctx context.Context) (Choice, error) {
 	case damaged.ID != "" && c.At.IsZero():
 		return damaged, nil // Reading it fails.
 	case damaged.ID != "":
-		return Choice{}, fmt.Errorf("%w: %s may be the last backup up to that time; choose another one with --backup", ErrDamaged, damaged.ID)
+		return Choice{}, fmt.Errorf("%w: %s may be the last backup up to that time; choose another one with --backup", ErrDamaged, damaged.Shown.ID)
 	case scheduled.ID != "":
 		return scheduled, nil
 	case c.At.IsZero():

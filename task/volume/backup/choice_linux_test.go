@@ -142,3 +142,35 @@ func TestChooseBesideOwnBackups(t *testing.T) {
 	_, err := other.Choose(t.Context(), Wanted{At: c.at(3)})
 	fails(t, err, nil, "another passphrase")
 }
+
+func TestFullBackupHasOneID(t *testing.T) {
+	c := newContinuousTarget(t)
+	// An incomplete backup has the snapshot of the previous one.
+	incomplete, err := c.catalog.Save(t.Context(), nil, c.full.Labels, nil)
+	must(t, err)
+	for w, want := range map[Wanted][]string{
+		{}:                   {c.full.ID},
+		{At: c.at(1)}:        {c.full.ID},
+		{ID: c.full.ID}:      {c.full.ID},
+		{ID: incomplete.ID}:  {c.full.ID, incomplete.ID},
+		{ID: c.scheduled.ID}: {c.full.ID, c.scheduled.ID},
+	} {
+		all, err := c.reader().DescribeWith(t.Context(), w)
+		must(t, err)
+		var got []string
+		for _, s := range all {
+			got = append(got, s.ID)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%+v: the list has %q, want %q", w, got, want)
+		}
+		c.chooses(w, c.scheduled.ID)
+	}
+
+	for _, id := range []string{c.full.ID, incomplete.ID} {
+		must(t, c.store.Put(t.Context(), path.Join(ClusterFolder, CatalogName, snapshotPath(id)), []byte("damaged")))
+	}
+	if got := c.lastListed(Wanted{}); got.ID != c.scheduled.ID {
+		t.Errorf("with a damaged catalog, the list ends with %s, want the snapshot's own ID %s", got.ID, c.scheduled.ID)
+	}
+}

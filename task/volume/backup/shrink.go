@@ -104,7 +104,9 @@ func (l Listing) isHeld(id string) bool {
 
 // describeShrink names the held snapshot that may have data which a later snapshot does not have. It returns "" if there is none.
 func (l Listing) describeShrink(s Snapshot) string {
+	s.ID = l.shownID(s.ID)
 	for _, held := range slices.Backward(l.Held) {
+		held.ID = l.shownID(held.ID)
 		earlier := fmt.Sprintf("backup %s of %s", held.ID, held.Time.UTC().Format(time.DateTime+" MST"))
 		switch {
 		case s.Damaged || sequence(held.ID) >= sequence(s.ID):

@@ -167,6 +167,8 @@ type Listing struct {
 	Ambiguity error
 	histories histories
 	chosen    backuprules.History
+	// fullIDs has the full backup of each snapshot, if the repository was opened through the catalog.
+	fullIDs map[string]string
 }
 
 // List returns the snapshots of the repository.
@@ -175,7 +177,11 @@ func (r *Repository) List(ctx context.Context) (Listing, error) {
 	if err != nil {
 		return Listing{}, err
 	}
-	return r.readListing(ctx, names)
+	list, err := r.readListing(ctx, names)
+	if err == nil && r.catalog != nil {
+		list.fullIDs = r.catalog.fullBackupIDs(ctx, r.options.Volume)
+	}
+	return list, err
 }
 
 func (r *Repository) readListing(ctx context.Context, names snapshotNames) (Listing, error) {
@@ -240,6 +246,7 @@ func (l Listing) Describe(s Snapshot) api.VolumeSnapshot {
 func (l Listing) DescribeAll() (all []api.VolumeSnapshot) {
 	for _, s := range l.Snapshots {
 		described := l.Describe(s)
+		described.ID = l.shownID(s.ID)
 		if !s.Damaged {
 			described.History = l.histories.describe(s).History.Name()
 		}
