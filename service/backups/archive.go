@@ -161,7 +161,7 @@ func (b Backup) summary(own backuprules.History) api.FullBackup {
 	s.History = b.history().Name()
 	s.RestoredAt = b.history().Began()
 	s.Manager = b.Header.Manager.Hostname
-	s.Own = own.Includes(b.forRules())
+	s.Own = own.Equal(b.history())
 	if b.moment != nil {
 		s.Timeline = &b.moment.Timeline
 	}

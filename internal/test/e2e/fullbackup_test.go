@@ -101,7 +101,7 @@ func TestFullBackup(t *testing.T) {
 	contains(t, testbed.Must(t, backup(fresh, "restore")), "shop.example.com.  A  "+fresh.IP.String(), "shop_cache starts empty")
 	has(fresh, "shop", "built sent one one one")
 	contains(t, testbed.Must(t, backup(fresh, "save", "--all", "--keep", "1", "--format", "json")), `{"Status":"complete"`)
-	contains(t, testbed.Must(t, backup(fresh, "ls")), "(h1, this cluster)", "(h2, restored ")
+	contains(t, testbed.Must(t, backup(fresh, "ls")), "(h1)", "(h2, restored ", ", this cluster)")
 	join()
 }
 
