@@ -24,6 +24,8 @@ type chain struct {
 	// nextBase replaces them when no read is running.
 	nextBase  string
 	needsBase bool
+	// repairedAt is api.Volume.RepairedAt from before head was read.
+	repairedAt time.Time
 
 	// data is what the next moment has of the volume. It is older than head if the rest of the application could not be read.
 	data    Data
@@ -42,6 +44,17 @@ type chain struct {
 func (c *chain) accuracy() time.Duration { return api.MomentAccuracy + c.changes.Interval }
 
 func (c *chain) hasData() bool { return c.data.Snapshot != "" }
+
+// wasRestored reports whether a volume's data may have been replaced since head was read. The node has the new data
+// before the restore has ended.
+func (c *chain) wasRestored(v *store.View, name string) bool {
+	vol, exists := v.Volumes.One(store.ByName, name)
+	if !exists {
+		return false
+	}
+	isArriving := vol.Operation != nil && vol.Operation.Phase == api.PhaseArriving
+	return isArriving || !vol.RepairedAt.Equal(c.repairedAt)
+}
 
 // application is data that is read together, with the stacks and the other services that use it.
 type application struct{ volumes, stacks []string }
@@ -205,7 +218,7 @@ func (f *follower) startRead(ctx context.Context, app application, now time.Time
 		results := volumes.Snapshot(ctx, f.Store, f.Volumes, request)
 		isSameCode := versionsOf(f.View()).hasCodeOf(versions, app.stacks)
 		return func() {
-			f.endRead(read, results, tickAt)
+			f.endRead(read, results, survey, tickAt)
 			if isSameCode && mayUse(members, results, now) {
 				useResults(read, results, survey, versions)
 			}
@@ -213,8 +226,9 @@ func (f *follower) startRead(ctx context.Context, app application, now time.Time
 	})
 }
 
-// endRead advances the chains, and schedules their next read. tickAt is the tick after the beginning of this read.
-func (f *follower) endRead(read map[string]*chain, results []volumes.Saved, tickAt time.Time) {
+// endRead advances the chains, and schedules their next read. survey is from before this read, and tickAt is the tick
+// after its beginning.
+func (f *follower) endRead(read map[string]*chain, results []volumes.Saved, survey *volumes.Survey, tickAt time.Time) {
 	now := f.Now().UTC()
 	f.unobservedSince = cmp.Or(f.unobservedSince, now)
 	var failed error
@@ -228,8 +242,12 @@ func (f *follower) endRead(read map[string]*chain, results []volumes.Saved, tick
 		if r.Err != nil {
 			continue
 		}
+		if c.wasRestored(f.View(), r.Name) {
+			r.Snapshot.Added = 0 // A restore says nothing about the changes of a usual day.
+		}
 		f.countChanges(c, r.Snapshot)
 		c.head = r.Snapshot.ID
+		c.repairedAt = survey.Volume(r.Name).RepairedAt
 		c.changes = r.Repository.Changes
 		c.needsBase = c.needsBase || c.changes.NeedsBase && c.nextBase == "" && !c.basing.isRunning()
 		interval = max(interval, c.changes.Interval)

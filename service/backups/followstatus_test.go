@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/internal/test/controltest"
+	"github.com/shoal-cluster/shoal/service/volumes"
 )
 
 // TestFirstEstimateHasChanges checks that a volume that is written to all the time is not estimated at zero bytes.
@@ -40,5 +42,37 @@ func TestFirstEstimateEnds(t *testing.T) {
 	}
 	if f.status.MeasuredFor == 0 {
 		t.Error("there is no estimate after a minute")
+	}
+}
+
+func TestEstimateLeavesOutARestore(t *testing.T) {
+	w := controltest.New(t)
+	f := &follower{leader: leader{Control: w.Control}}
+	c := &chain{head: "changes", headBase: "base", data: Data{Snapshot: "changes"}}
+	vol := &api.Volume{Meta: api.Meta{ID: api.NewID()}, Name: "db"}
+	var never time.Time
+	restoredAt := time.Now()
+	for i, step := range []struct {
+		repairedAt time.Time
+		operation  *api.VolumeOperation
+		isCounted  bool
+	}{
+		{never, nil, true},
+		{never, &api.VolumeOperation{Kind: api.OperationRestore}, true},
+		{never, &api.VolumeOperation{Kind: api.OperationRestore, Phase: api.PhaseArriving}, false},
+		{restoredAt, nil, false},
+		{restoredAt, nil, true},
+	} {
+		if stored, exists := w.View().Volumes.Get(vol.ID); exists {
+			vol = api.Clone(stored)
+		}
+		vol.RepairedAt, vol.Operation = step.repairedAt, step.operation
+		w.Put(vol)
+		f.addedBytes = 0
+		saved := volumes.Saved{Name: "db", Snapshot: api.VolumeSnapshot{ID: fmt.Sprint(i), Added: 1000}}
+		f.endRead(map[string]*chain{"db": c}, []volumes.Saved{saved}, volumes.NewSurvey(w.View()), time.Time{})
+		if (f.addedBytes > 0) != step.isCounted {
+			t.Errorf("read %d has added %d bytes to the estimate", i, f.addedBytes)
+		}
 	}
 }
