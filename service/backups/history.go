@@ -145,8 +145,7 @@ func restorableIn(h backuprules.History, all []Backup) []Backup {
 // findBackup returns the backup with the ID of a request, or the last one up to its time.
 func findBackup(all []Backup, r api.RestoreRequest) (Backup, error) {
 	for _, b := range slices.Backward(all) {
-		// A time that a user has copied from the list has no fractions of a second.
-		if b.ID == r.Backup || r.Backup == "" && (r.At.IsZero() || !b.At().Truncate(time.Second).After(r.At)) {
+		if b.ID == r.Backup || r.Backup == "" && b.forRules().IsUpTo(r.At) {
 			return b, nil
 		}
 	}

@@ -24,6 +24,12 @@ type Backup struct {
 	IsHeld bool
 }
 
+// IsUpTo reports whether --at may choose a backup for a time. The zero time stands for the newest backup.
+func (b Backup) IsUpTo(at time.Time) bool {
+	// A time that a user has copied from a list has no fractions of a second.
+	return at.IsZero() || !b.At.Truncate(time.Second).After(at)
+}
+
 // Sequence returns the number with which the ID of a backup begins. It counts the backups of all histories.
 func Sequence(id string) uint64 {
 	number, _, _ := strings.Cut(id, "-")

@@ -277,7 +277,7 @@ func (p *listed) lastUpTo(at time.Time) (last, damaged Snapshot) {
 		case s.Damaged && damaged.ID == "":
 			damaged = s
 		case s.Damaged:
-		case at.IsZero() || !s.Time.Truncate(time.Second).After(at): // Lists show the time without fractions of a second.
+		case p.list.histories.describe(s).IsUpTo(at):
 			return s, damaged
 		default:
 			damaged = Snapshot{}
