@@ -45,10 +45,7 @@ func (p *movePlanner) evict() {
 				continue
 			}
 			if p.node(t.NodeID) == nil {
-				t.edit().SetStatus(swarm.TaskStatus{
-					Timestamp: p.now, State: swarm.TaskStateOrphaned, Message: "node left the cluster",
-					ContainerStatus: t.Status.ContainerStatus,
-				}, nil)
+				t.orphan(p.now, nodeLeft)
 			}
 			p.evictTask(s, t)
 			if movable && len(s.wanted()) == 0 {

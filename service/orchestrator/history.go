@@ -16,7 +16,7 @@ type historyPlanner struct{ *draft }
 // orphanAfter is how long a node must be down before its tasks are marked as orphaned. Swarm uses the same value.
 const orphanAfter = 24 * time.Hour
 
-// markOrphaned marks tasks as orphaned when their node has been down for too long. Until then, such a task
+// markOrphaned marks tasks as orphaned when their node is removed, or has been down for too long. Until then, such a task
 // may still be running and keeps its IP address. Afterwards, the task is only part of the task history.
 func (p *historyPlanner) markOrphaned(slots ...*slot) {
 	for _, s := range slots {
@@ -25,7 +25,11 @@ func (p *historyPlanner) markOrphaned(slots ...*slot) {
 				continue
 			}
 			n := p.node(t.NodeID)
-			if n == nil || n.Status.State != swarm.NodeStateDown {
+			if n == nil {
+				t.orphan(p.now, nodeLeft)
+				continue
+			}
+			if n.Status.State != swarm.NodeStateDown {
 				continue
 			}
 			if due := orphanedFrom(n); due.After(p.now) {
@@ -37,13 +41,21 @@ func (p *historyPlanner) markOrphaned(slots ...*slot) {
 			if t.wanted() && policyOf(p.revision(t)).condition != swarm.RestartPolicyConditionNone {
 				t.stop()
 			}
-			t.edit().SetStatus(swarm.TaskStatus{
-				Timestamp: p.now, State: swarm.TaskStateOrphaned,
-				Message:         "node has been down for " + orphanAfter.String(),
-				ContainerStatus: t.Status.ContainerStatus,
-			}, nil)
+			t.orphan(p.now, "node has been down for "+orphanAfter.String())
 		}
 	}
+}
+
+const nodeLeft = "node left the cluster"
+
+// orphan ends a task whose node will not report its exit.
+func (t *task) orphan(now time.Time, message string) {
+	t.edit().SetStatus(swarm.TaskStatus{
+		Timestamp:       now,
+		State:           swarm.TaskStateOrphaned,
+		Message:         message,
+		ContainerStatus: t.Status.ContainerStatus,
+	}, nil)
 }
 
 // orphanedFrom returns the time at which the tasks of a node that is down are marked as orphaned.

@@ -53,6 +53,26 @@ func TestRemovedOnDeadNode(t *testing.T) {
 	}
 }
 
+// TestRemovalOfADeadNodeEndsItsTasks covers tasks that were replaced before their node was removed. If they stayed
+// "running", everything that waits for the exit of a service's tasks would wait forever.
+func TestRemovalOfADeadNodeEndsItsTasks(t *testing.T) {
+	inWorld(t, 2, func(w *world) {
+		w.create(2, "v1", published)
+		w.wait(time.Second)
+		w.down("n1")
+		w.wait(time.Minute)
+		w.expectRunning("1:1 2:1")
+		w.update(func(tx *store.Tx) error { return tx.Delete(api.KindNode, "n1") })
+		w.wait(time.Second)
+		left := w.tasks(func(t *api.Task) bool { return t.NodeID == "n1" })
+		if len(left) != 1 || left[0].Status.State != swarm.TaskStateOrphaned {
+			t.Fatalf("the task of the removed node has not ended%s", w.dump())
+		}
+		w.expectRunning("1:1 2:1")
+		w.expectQuiet()
+	})
+}
+
 // TestLongHistory checks that a task history of any size is deleted along with its service, after the running
 // tasks have been told to stop.
 func TestLongHistory(t *testing.T) {
