@@ -111,7 +111,11 @@ func explainTask(c *control.Control, v *store.View, t *api.Task) (api.Explanatio
 
 func serviceNotes(c *control.Control, v *store.View, s *api.Service) (notes []api.Note) {
 	add := func(code api.ReasonCode, texts ...string) { notes = append(notes, api.NewNotes(code, texts...)...) }
-	if s.Settings().Stopped {
+	switch {
+	case s.Settings().Stopped && s.Spec.Labels[api.RestoringDataLabel] != "":
+		stack := s.Spec.Labels[api.StackLabel]
+		add(api.ReasonServiceStopped, fmt.Sprintf("the service is stopped for a restore of its data: see 'shoal stack watch %s'", stack))
+	case s.Settings().Stopped:
 		add(api.ReasonServiceStopped, fmt.Sprintf("the service is stopped: 'shoal service start %s' starts it", s.Spec.Name))
 	}
 	if status := routeapi.Health(v, s).Status(); status != nil {
