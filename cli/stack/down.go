@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/mount"
@@ -87,7 +88,12 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	if err := requireManager(ctx, cli); err != nil {
 		return err
 	}
-	if err := claim.check(ctx, cli); err != nil {
+	var protectionErr error
+	var checking sync.WaitGroup
+	checking.Go(func() { protectionErr = checkProtection(ctx, cli, in, claim.stack) })
+	claimErr := claim.check(ctx, cli)
+	checking.Wait()
+	if err := cmp.Or(claimErr, protectionErr); err != nil {
 		return err
 	}
 	volumes, err := findVolumes(ctx, cli, claim.stack)
@@ -102,7 +108,7 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	}
 	volumes.limitTo(what)
 	if in.Bool("dry-run") {
-		return cmp.Or(showRemoval(cli, in, what, volumes), predictProtection(ctx, cli, claim.stack))
+		return showRemoval(cli, in, what, volumes)
 	}
 	if err := checkVolumeRights(ctx, cli, in, volumes.toRemove(in, what)); err != nil {
 		return err
@@ -124,17 +130,31 @@ func Down(ctx context.Context, cli *command.CLI, in command.Input, what Removal)
 	return nil
 }
 
-// predictProtection fails a dry run whose removal the leader would refuse, because the stack is protected.
-func predictProtection(ctx context.Context, cli *command.CLI, stack string) error {
-	protected, _ := cli.Cluster().ProtectedStacks(ctx) // An older leader protects no stack.
-	if !slices.Contains(protected, stack) {
+// checkProtection refuses to remove from a protected stack that the command does not name. The leader checks the role,
+// but it does not see a dry run.
+func checkProtection(ctx context.Context, cli *command.CLI, in command.Input, stack string) error {
+	isNamed := in.Changed("project-name")
+	if isNamed && !in.Bool("dry-run") {
 		return nil
 	}
-	rights, err := cli.Cluster().CallerRights(ctx)
-	if err != nil || rights.All {
+	protected, err := cli.Cluster().ProtectedStacks(ctx)
+	if !slices.Contains(protected, stack) {
+		// An older leader protects no stack. A role that may not read the list is no administrator, so the leader refuses it.
+		if errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err) {
+			return nil
+		}
 		return err
 	}
-	return fmt.Errorf("this removal would be refused, because stack %s is protected: that requires the admin role", stack)
+	rights, err := cli.Cluster().CallerRights(ctx)
+	switch {
+	case err != nil:
+		return err
+	case !rights.All:
+		return fmt.Errorf("nothing was removed, because stack %s is protected: that requires the admin role", stack)
+	case !isNamed:
+		return api.RefuseForProtectedStack(stack, fmt.Sprintf(`a removal must name it: add "-p %s"`, stack))
+	}
+	return nil
 }
 
 // checkVolumeRights fails if the user's role would allow removing the services, but not their volumes.

@@ -10,7 +10,7 @@ func protectionCommands() []command.Spec {
 	return []command.Spec{
 		{
 			Name: "protect", Args: "STACK [STACK...]", Arity: command.AtLeastOne, Run: runProtect,
-			Usage:    "Protect a stack: deployments must name it and come from a clean commit, and only administrators can remove it",
+			Usage:    "Protect a stack: deployments and removals must name it, deployments need a clean commit, and removals need an administrator",
 			Examples: []command.Example{{Purpose: "Protect the production stack", Command: "shoal stack protect shop"}},
 		},
 		{

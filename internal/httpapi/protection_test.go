@@ -130,6 +130,9 @@ func TestOnlyAdministratorsRemoveFromAProtectedStack(t *testing.T) {
 	u.run("shop", upShop+" --yes --remove-orphans", 0, "Removing service shop_web")
 	u.run("shop", "service update --detach --yes --mount-add type=volume,src=shop_other,dst=/data shop_db", 0)
 	u.run("shop", developer+"service rollback --detach shop_db", 1, "writable mount of the volume shop_other at /data")
+	for _, command := range []string{"down", "down --volumes", "down --dry-run", "compose down", "compose rm -sf db"} {
+		u.run("shop", command, 1, `a removal must name it: add "-p shop"`, "!Removing")
+	}
 	u.run("shop", "down -p shop", 0, "Removing service shop_db")
 	u.run("shop", "up --pull never", 1, "is protected")
 	u.run("shop", "audit --stack shop", 0, "protect stack shop")
