@@ -40,6 +40,8 @@ type Aftermath struct {
 	// MayHaveChangedData is set if the old version no longer starts, or if the new version was stopped while it worked on its data.
 	MayHaveChangedData bool
 	HasRestorePoint    bool
+	// SavedPoint is set if this deployment has made a restore point.
+	SavedPoint bool
 	// Hints name likely causes with their fixes, and come before the next step.
 	Hints []string
 	// paused is an unchanged service whose earlier update is paused. Deploying the same files again does not resume it.
@@ -53,6 +55,15 @@ type FailedService struct {
 	Name   string
 	Result api.ReleaseResult
 	Task   *swarm.Task
+}
+
+// hasRunMigration reports whether a job or a pre-update command has failed after its start, possibly half done.
+func (s FailedService) hasRunMigration() bool {
+	t := s.Task
+	if t == nil || t.Status.State != swarm.TaskStateFailed {
+		return false
+	}
+	return t.JobIteration != nil || t.Labels[api.OneOffLabel] == string(api.OneOffBefore)
 }
 
 // Aftermath returns the facts that the services show. hasWorked says whether an earlier release has worked.
@@ -102,6 +113,8 @@ func (a Aftermath) step(result api.ReleaseResult, failed []FailedService) string
 		return fmt.Sprintf("choose another release from 'shoal stack history %s', and roll back to it with --to", a.Stack)
 	case a.MayHaveChangedData:
 		return WaysOut(a.Stack, a.HasRestorePoint)
+	case a.SavedPoint && slices.ContainsFunc(failed, FailedService.hasRunMigration):
+		return WaysOut(a.Stack, true)
 	case a.paused != "" && (a.FromGit || !a.CanRollBack):
 		return fmt.Sprintf("fix the cause, and resume with 'shoal service update %s'", a.paused)
 	case a.FromGit:
