@@ -87,7 +87,7 @@ func (o *operation) conversionWarning() string {
 		when = "as soon as the last node restarts, even if that node then fails"
 	}
 	return fmt.Sprintf(`the managers may convert their data to format %d %s, and cannot return to their old version afterwards: `+
-		`run "shoal backup save" first`, o.source.DataFormat, when)
+		`run "shoal backup save FILE" first`, o.source.DataFormat, when)
 }
 
 // report prints one line of progress.

@@ -38,8 +38,8 @@ func (s *server) checkClientVersion(route *route, r *request) error {
 		return nil
 	}
 	return errdefs.ErrFailedPrecondition.WithMessage(fmt.Sprintf(
-		"this client is shoal %s, which is too old for this command: install shoal %s on this machine, with the install.sh or "+
-			"a package of that release, or use the shoal command of an upgraded manager", release.Name(version), release.Number))
+		"this client is shoal %s, which is too old for this command: install shoal %s on this machine, with "+
+			"\"make install-client\" or \"install.sh --client\", or use the shoal command of an upgraded manager", release.Name(version), release.Number))
 }
 
 func firstRelease(v api.ClusterVersion) string { return v.String() + ".0" }

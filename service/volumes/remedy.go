@@ -28,7 +28,8 @@ func (fr FailoverRules) Remedy(g Group) string {
 	case to == "" && u.Backup != nil:
 		return fmt.Sprintf("if the node is lost, \"shoal volume restore --force %s\" restores the latest backup", u.Name)
 	case to == "":
-		return fmt.Sprintf("there is no volume replica: if the node is lost, \"shoal volume update --force --home NODE %s\" starts empty", u.Name)
+		return fmt.Sprintf("there is no volume replica: if the node is lost, restore a backup with \"shoal volume restore\", "+
+			"or start empty with \"shoal volume update --force --home NODE %s\"", u.Name)
 	}
 	text := fr.describePromotion(g, to)
 	if hasFormer {

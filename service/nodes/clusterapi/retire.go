@@ -118,7 +118,7 @@ func CheckLeave(c *control.Control, nodeID string) error {
 // checkRemovalOfData returns an error if a node that is down has the last copy of any data.
 func checkRemovalOfData(c *control.Control, v *store.View, n *api.Node) error {
 	return nodedata.RefuseLastCopies(c, v, n,
-		"start the node or join its machine again, restore the data from a backup, or add --force to remove the node without the data")
+		"start the node or join its machine again, restore its volumes from a backup, or add --force to remove the node without the data")
 }
 
 // RemoveRetiredNodes removes the retiring nodes that have left, while this manager is the leader.

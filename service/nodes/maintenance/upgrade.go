@@ -81,7 +81,7 @@ func (p *proposal) addUpgrade(n *api.Node, target release.Version, request api.U
 	default:
 		if request.DataFormat > installed.MaxDataFormat {
 			p.warn(`the release has a newer data format: a node that has converted its data cannot return to its old version; ` +
-				`run "shoal backup save" first`)
+				`run "shoal backup save FILE" first`)
 		}
 		p.add(n, api.PlannedNode{File: file, Staged: isStaged}, checksum)
 	}
