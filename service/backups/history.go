@@ -100,7 +100,7 @@ func choose(ctx context.Context, archive Archive, r api.RestoreRequest, v *store
 		return b, warnings, err
 	}
 	expectOwnTimeline(index, archive, v)
-	b, err := chooseInHistory(ctx, index, h, restorableIn(h, all), r)
+	b, err := chooseInHistory(ctx, archive, index, h, restorableIn(h, all), r)
 	return b, append(warnings, momentNotes(b, index, r)...), err
 }
 

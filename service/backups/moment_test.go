@@ -10,11 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/docker/docker/api/types/mount"
+	"github.com/docker/docker/api/types/swarm"
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 	"github.com/shoal-cluster/shoal/cluster/lib/backuprules"
 	"github.com/shoal-cluster/shoal/cluster/lib/moments"
+	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
@@ -48,6 +51,7 @@ func TestChooseInHistory(t *testing.T) {
 		last = moments.Moment{At: second(n), History: h, Timeline: timeline, Contents: contents}.Follow(last)
 		records[last.ID()] = last
 	}
+	archive := stateArchive{state: stacksWithData(t, "shop", "blog")}
 	scheduled := []Backup{backupOfSecond(50), backupOfSecond(140), backupOfSecond(250, Data{At: second(190)}), backupOfSecond(400)}
 	for _, c := range []struct {
 		name, stack string
@@ -73,7 +77,61 @@ func TestChooseInHistory(t *testing.T) {
 		if c.isRunning {
 			index.Expect(h, last.Timeline)
 		}
-		b, err := chooseInHistory(t.Context(), index, h, scheduled, api.RestoreRequest{Stack: c.stack, At: second(c.at)})
+		b, err := chooseInHistory(t.Context(), archive, index, h, scheduled, api.RestoreRequest{Stack: c.stack, At: second(c.at)})
+		if !isRefusal(err, c.refusal) || err == nil && !b.At().Equal(second(c.want)) {
+			t.Errorf("%s: got the backup of %s and the error %v, want second %d or %q", c.name, b.At(), err, c.want, c.refusal)
+		}
+	}
+}
+
+// stacksWithData returns a state in which each stack has a volume with the stack's name.
+func stacksWithData(t *testing.T, stacks ...string) *store.View {
+	w := controltest.New(t)
+	for _, stack := range stacks {
+		var spec swarm.ServiceSpec
+		spec.Name = stack + "_db"
+		spec.Labels = map[string]string{api.StackLabel: stack}
+		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "db", Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: stack, Target: "/data"}}}
+		w.Create(spec)
+	}
+	return w.View()
+}
+
+func TestTimeInAGapIsRefusedOnlyForOldData(t *testing.T) {
+	h, records := backuprules.History{ClusterID: "cluster"}, momentRecords{}
+	blog := Data{Name: "blog", At: second(40), IsEarlier: true}
+	lacking := backupOfSecond(200, blog)
+	lacking.Absent = []string{"shop"}
+	var last moments.Moment
+	for _, b := range []Backup{backupOfSecond(100, Data{Name: "shop", At: second(98), IsEarlier: true}, blog), lacking, backupOfSecond(300)} {
+		contents, err := json.Marshal(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		timeline := api.Timeline{Span: time.Hour, Gaps: []api.TimelineGap{{From: second(100), To: second(300)}}}
+		last = moments.Moment{At: b.At(), History: h, Timeline: timeline, Contents: contents}.Follow(last)
+		records[last.ID()] = last
+	}
+	index, err := moments.Open(t.Context(), records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive := stateArchive{state: stacksWithData(t, "shop", "blog")}
+	scheduled := []Backup{backupOfSecond(150, Data{Name: "shop", At: second(120)}, Data{Name: "blog", At: second(149)})}
+	for _, c := range []struct {
+		name, stack string
+		at, want    int
+		refusal     string
+	}{
+		{name: "recent data", stack: "shop", at: 113, want: 100},
+		{name: "old data in a recent moment", stack: "shop", at: 114, refusal: h.Name() + ", whose data is up to 16s older"},
+		{name: "another stack", stack: "blog", at: 101, refusal: "up to 1m1s older"},
+		{name: "all stacks", at: 101, refusal: "up to 1m1s older"},
+		{name: "recent data in a scheduled backup", stack: "blog", at: 150, want: 150},
+		{name: "old data in a recent scheduled backup", stack: "shop", at: 150, refusal: "--at scheduled, whose data is up to 30s older"},
+		{name: "missing data", stack: "shop", at: 200, refusal: "--at scheduled, whose data is up to 1m20s older"},
+	} {
+		b, err := chooseInHistory(t.Context(), archive, index, h, scheduled, api.RestoreRequest{Stack: c.stack, At: second(c.at)})
 		if !isRefusal(err, c.refusal) || err == nil && !b.At().Equal(second(c.want)) {
 			t.Errorf("%s: got the backup of %s and the error %v, want second %d or %q", c.name, b.At(), err, c.want, c.refusal)
 		}

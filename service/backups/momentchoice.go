@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -53,15 +54,28 @@ func readMoment(ctx context.Context, archive Archive, id string, all []Backup) (
 
 // chooseInHistory returns the backup or the moment that a request without an ID asks for. all has the scheduled backups of
 // the history.
-func chooseInHistory(ctx context.Context, index *moments.Index, h backuprules.History, all []Backup, r api.RestoreRequest) (Backup, error) {
+func chooseInHistory(
+	ctx context.Context, archive Archive, index *moments.Index, h backuprules.History, all []Backup, r api.RestoreRequest,
+) (Backup, error) {
 	scheduled, noScheduled := findBackup(all, r)
 	m, isFound, err := index.Find(ctx, moments.Query{History: h, At: r.At, Affects: func(g api.TimelineGap) bool { return g.AffectsStack(r.Stack) }})
 	hasScheduled := noScheduled == nil
 	if gap, isGap := errors.AsType[*moments.GapError](err); isGap {
-		if hasScheduled && gap.IsBridgedBy(scheduled.oldestData(), scheduled.At(), r.At) {
+		if hasScheduled && gap.HasEndedBefore(scheduled.oldestData()) {
 			return scheduled, nil
 		}
-		return Backup{}, gap.Refusal(r.At, scheduled.ID)
+		var candidates []Backup
+		if !gap.Before.At.IsZero() {
+			b, err := backupOf(gap.Before)
+			if err != nil {
+				return Backup{}, err
+			}
+			candidates = append(candidates, b.withNewerData(all))
+		}
+		if hasScheduled {
+			candidates = append(candidates, scheduled)
+		}
+		return chooseInGap(ctx, archive, gap, candidates, r)
 	}
 	switch {
 	case err != nil:
@@ -71,6 +85,41 @@ func chooseInHistory(ctx context.Context, index *moments.Index, h backuprules.Hi
 	}
 	b, err := backupOf(m)
 	return b.withNewerData(all), err
+}
+
+// chooseInGap returns the first candidate whose data is recent enough for the time of a request.
+func chooseInGap(ctx context.Context, archive Archive, gap *moments.GapError, candidates []Backup, r api.RestoreRequest) (Backup, error) {
+	var offers []moments.Offer
+	for _, b := range candidates {
+		offer, err := offerOf(ctx, archive, b, r)
+		if err != nil {
+			return Backup{}, fmt.Errorf("%w; read backup %s: %w", gap, b.ID, err)
+		}
+		if offer.StandsFor(r.At) {
+			return b, nil
+		}
+		offers = append(offers, offer)
+	}
+	return Backup{}, gap.Refusal(r.At, "--at", offers...)
+}
+
+// offerOf describes what a request would restore from a backup. Only the saved state knows which data belongs to a stack.
+func offerOf(ctx context.Context, archive Archive, b Backup, r api.RestoreRequest) (moments.Offer, error) {
+	if r.Stack == "" {
+		return moments.Offer{ID: b.ID, Until: b.oldestData(), IsPartial: len(b.Absent) > 0}, nil
+	}
+	offer := moments.Offer{ID: b.ID, Until: b.At()}
+	err := readState(ctx, archive, b.stateID(), func(saved *store.Store, _ *bufio.Reader) error {
+		p, refused := planStack(saved.View(), b, api.RestoreRequest{Stack: r.Stack}, false)
+		offer.IsPartial = refused != nil
+		if !offer.IsPartial {
+			for _, d := range p.data {
+				offer.Until = earliest(offer.Until, d.saved.At)
+			}
+		}
+		return nil
+	})
+	return offer, err
 }
 
 // oldestData returns the time at which the first data of a backup was read.

@@ -122,50 +122,6 @@ type Query struct {
 	Affects func(api.TimelineGap) bool
 }
 
-// GapError says that no moment stands for a time, although the timeline includes that time.
-type GapError struct {
-	Gap api.TimelineGap
-	// Before is the ID of the last moment up to the time, or "".
-	Before string
-	// MayHaveEnded is set if the gap lasts at the end of a timeline that is not known to continue.
-	MayHaveEnded bool
-}
-
-func (e *GapError) Error() string {
-	text := "the continuous backup has a gap from " + e.Gap.From.UTC().Format(TimeFormat)
-	if !e.Gap.To.IsZero() {
-		text += " to " + e.Gap.To.UTC().Add(time.Second-1).Format(TimeFormat)
-	}
-	if e.Gap.Why != "" {
-		text += " (" + e.Gap.Why + ")"
-	}
-	return text
-}
-
-// IsBridgedBy reports whether a scheduled backup, whose data was read between two times, can stand for the wanted time.
-// The zero time wants the newest data.
-func (e *GapError) IsBridgedBy(began, ended, wanted time.Time) bool {
-	// Nothing closes the last gap of a continuous backup that was turned off.
-	lastMoment, _, _ := ParseID(e.Before)
-	isAfterTimeline := e.MayHaveEnded && began.After(lastMoment)
-	return isAfterTimeline || !wanted.IsZero() && wanted.Sub(ended) <= api.MomentAccuracy
-}
-
-// Refusal returns the error for a user who wants a time in the gap. scheduled is the ID of the last scheduled backup
-// before that time, or "".
-func (e *GapError) Refusal(wanted time.Time, scheduled string) error {
-	advice := "choose a time outside the gap"
-	if e.Before != "" {
-		advice += ", or accept older data with --at " + e.Before
-	} else if scheduled != "" {
-		advice += ", or an earlier backup with --at " + scheduled
-	}
-	if wanted.IsZero() {
-		return fmt.Errorf("%w; %s", e, advice)
-	}
-	return fmt.Errorf("--at %s: %w; %s", wanted.UTC().Format(TimeFormat), e, advice)
-}
-
 // TimeFormat is the layout of times in messages.
 const TimeFormat = time.DateTime + " MST"
 
@@ -224,14 +180,19 @@ func (x *Index) timelinesOf(h backuprules.History) []Moment {
 	return owned
 }
 
-// findIn reads the moment number n of a history, counted from 1, and checks that it stands for the time of a query.
+// findIn reads the moment number n of a history, counted from 1, and checks that the time of a query is in no gap.
 func (x *Index) findIn(ctx context.Context, newest Moment, n int, q Query) (Moment, error) {
 	history := newest.History.Name()
 	times := x.times[history]
 	if n == 0 {
 		return Moment{}, &GapError{Gap: api.TimelineGap{From: newest.Timeline.Since, To: times[0], Why: whyMissing}}
 	}
-	id := idOf(times[n-1], history)
+	m, err := x.readUpTo(ctx, history, n, q)
+	if lost, isGap := errors.AsType[*GapError](err); isGap {
+		m = lost.Before
+	} else if err != nil {
+		return Moment{}, err
+	}
 	gaps := newest.Timeline.Gaps
 	expected, isExpected := x.expected[history]
 	if isExpected && expected.Until.Equal(newest.At) {
@@ -239,10 +200,16 @@ func (x *Index) findIn(ctx context.Context, newest Moment, n int, q Query) (Mome
 	}
 	for _, g := range gaps {
 		if !q.At.IsZero() && g.Contains(q.At) && q.Affects(g) {
-			return Moment{}, &GapError{Gap: g, Before: id, MayHaveEnded: g.To.IsZero() && !isExpected}
+			return Moment{}, &GapError{Gap: g, Before: m, MayHaveEnded: g.To.IsZero() && !isExpected}
 		}
 	}
-	m, err := x.source.ReadMoment(ctx, id)
+	return m, err
+}
+
+// readUpTo reads the moment number n of a history, and checks that no moment up to the time of a query is lost.
+func (x *Index) readUpTo(ctx context.Context, history string, n int, q Query) (Moment, error) {
+	times := x.times[history]
+	m, err := x.source.ReadMoment(ctx, idOf(times[n-1], history))
 	if errors.Is(err, ErrUnreadable) && n > 1 {
 		return m, fmt.Errorf("%w; the moment before it has the ID %s", err, idOf(times[n-2], history))
 	}
@@ -257,12 +224,12 @@ func (x *Index) findIn(ctx context.Context, newest Moment, n int, q Query) (Mome
 		// Only the next moment could tell whether others were between the two.
 		between.Why = whyDamaged
 		if q.At.Sub(m.At) > api.MomentEvery {
-			return Moment{}, &GapError{Gap: between, Before: id}
+			return Moment{}, &GapError{Gap: between, Before: m}
 		}
 	case err != nil:
 		return Moment{}, err
 	case next.Previous.After(m.At) && q.At.After(m.At):
-		return Moment{}, &GapError{Gap: between, Before: id}
+		return Moment{}, &GapError{Gap: between, Before: m}
 	case !next.Previous.IsZero() && next.Previous.Before(m.At):
 		// A former leader has stored m too late. The timeline continues the moment before it, and does not keep the data of m.
 		return x.source.ReadMoment(ctx, idOf(next.Previous, history))

@@ -46,7 +46,8 @@ func resolveAt(ctx context.Context, c *control.Control, name string, r api.Backu
 // cluster knows of a gap while the target accepts no moment.
 func checkNoGap(v *store.View, plan *api.BackupPlan, volume string, at time.Time, all []listing) error {
 	_, found := holderOf(all, "")
-	if at.IsZero() || found.ID == "" || at.Sub(found.At) <= api.MomentAccuracy {
+	offer := moments.Offer{ID: found.ID, Until: found.At}
+	if at.IsZero() || found.ID == "" || offer.StandsFor(at) {
 		return nil
 	}
 	for t := range v.FullBackupTargets.All() {
@@ -55,8 +56,8 @@ func checkNoGap(v *store.View, plan *api.BackupPlan, volume string, at time.Time
 		}
 		for _, g := range t.Continuous.Timeline.Gaps {
 			if g.Contains(at) && g.AffectsVolume(volume) {
-				return refuse("--at %s: %v; choose a time outside the gap, or accept older data with --backup %s",
-					at.UTC().Format(timeFormat), &moments.GapError{Gap: g}, found.ID)
+				gap := &moments.GapError{Gap: g}
+				return refuse("%v", gap.Refusal(at, "--backup", offer))
 			}
 		}
 	}

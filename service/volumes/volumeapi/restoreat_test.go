@@ -54,5 +54,5 @@ func TestTimeInAGapThatOnlyTheClusterKnowsIsRefused(t *testing.T) {
 	full.Plan.Target = backupRequest().Target
 	w.Put(full)
 	_, err := volumeapi.Backups(t.Context(), w.Control, "data", api.BackupRequest{At: last.Add(time.Hour)})
-	hasError(t, err, "(the target is full); choose a time outside the gap, or accept older data with --backup 1-node1")
+	hasError(t, err, "(the target is full); choose a time outside the gap, or accept older data with --backup 1-node1, whose data is up to 1h0m0s older")
 }

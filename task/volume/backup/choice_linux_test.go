@@ -51,7 +51,11 @@ func (c *continuousTarget) at(minutes int) time.Time {
 func (c *continuousTarget) addMoment(minutes int, isBehind bool, gaps ...api.TimelineGap) string {
 	m := moments.Moment{At: c.at(minutes), History: backuprules.History{ClusterID: "one"}, Timeline: api.Timeline{Span: time.Hour, Gaps: gaps}}
 	m.Volumes = map[string]moments.Volume{"db": {Snapshot: fmt.Sprint("at-", minutes), Group: "db"}, "wal": {Group: "db"}, "other": {Group: "other"}}
-	m.Contents = describeData(c.t, savedData{Name: "db", At: c.at(-30), IsEarlier: isBehind})
+	data := savedData{Name: "db", At: m.At.Add(-time.Second), IsEarlier: isBehind}
+	if isBehind {
+		data.At = c.at(-30)
+	}
+	m.Contents = describeData(c.t, data)
 	c.last = m.Follow(c.last)
 	must(c.t, c.catalog.SaveMoment(c.t.Context(), c.last))
 	return m.ID()
@@ -94,7 +98,7 @@ func TestChooseAmongMoments(t *testing.T) {
 	c.chooses(Wanted{At: c.at(4)}, "at-4")
 	c.chooses(Wanted{ID: first}, "at-2")
 	c.chooses(Wanted{ID: c.full.ID}, c.scheduled.ID)
-	c.refuses(Wanted{At: c.at(6)}, "accept older data with --at "+second)
+	c.refuses(Wanted{At: c.at(6)}, "accept older data with --backup "+second+", whose data is up to 2m1s older")
 	for w, id := range map[Wanted]string{{}: newest, {ID: first}: first, {At: c.at(3)}: first} {
 		if got := c.lastListed(w); got.ID != id || got.Moment != id || got.OtherHistory || !slices.Equal(got.With, []string{"wal"}) {
 			t.Errorf("%+v: the list ends with %+v, want moment %s with its group", w, got, id)
@@ -113,6 +117,17 @@ func TestChooseAmongMoments(t *testing.T) {
 	}
 	must(t, c.store.Delete(t.Context(), nameOf(first)))
 	c.refuses(Wanted{}, "damaged or missing")
+}
+
+func TestTimeInAGapIsRefusedOnlyForOldData(t *testing.T) {
+	c := newContinuousTarget(t)
+	gap := api.TimelineGap{Volumes: []string{"db"}, From: c.at(1), To: c.at(6)}
+	c.addMoment(2, false)
+	c.addMoment(4, true)
+	c.addMoment(6, false, gap)
+	c.chooses(Wanted{At: c.at(2).Add(14 * time.Second)}, "at-2")
+	c.refuses(Wanted{At: c.at(2).Add(15 * time.Second)}, "up to 16s older")
+	c.refuses(Wanted{At: c.at(4)}, "--backup "+c.full.ID)
 }
 
 func TestMomentThatIsBehindYieldsToANewerBackup(t *testing.T) {
