@@ -17,6 +17,7 @@ import (
 	"github.com/shoal-cluster/shoal/cluster/lib/moments"
 	"github.com/shoal-cluster/shoal/cluster/store"
 	"github.com/shoal-cluster/shoal/service/control"
+	"github.com/shoal-cluster/shoal/service/health"
 )
 
 // Archive holds the full backups at one target; see package internal/archive. Errors of a full target have the reason
@@ -153,6 +154,9 @@ func (b Backup) data(name string) (Data, bool) {
 	}
 	return Data{}, false
 }
+
+// timeOf returns the time up to which data has the writes, rounded as in the list of a restore's volumes.
+func (b Backup) timeOf(d Data) string { return health.TimeToCopy(b.ID, d.At).Format(timeFormat) }
 
 // summary describes a backup to the clients of the cluster with the history own.
 func (b Backup) summary(own backuprules.History) api.FullBackup {

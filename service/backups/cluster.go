@@ -236,7 +236,10 @@ func (r *restorer) restoreAwaited(ctx context.Context) {
 func (r *restorer) volumeRestore(d Data, nodeID string) volumeapi.VolumeRestore {
 	plan := r.archive.Plan()
 	plan.Limit = r.request.Limit
-	return volumeapi.VolumeRestore{Name: d.Name, Source: d.Name, Snapshot: d.Snapshot, Plan: plan, NodeID: nodeID, HostPath: d.HostPath}
+	return volumeapi.VolumeRestore{
+		Name: d.Name, Source: d.Name, Snapshot: d.Snapshot, Plan: plan, NodeID: nodeID, HostPath: d.HostPath,
+		Notice: "the backup of " + r.backup.timeOf(d),
+	}
 }
 
 // unitsOf splits data into the sets that are restored together: groups, and host paths that have files in common.

@@ -201,7 +201,7 @@ func (p *stackPlan) addData(saved *store.View, b Backup) error {
 		case isSaved:
 			p.data = append(p.data, plannedData{saved: d, name: d.Name, hostPath: d.HostPath, labels: u.Labels, hostnames: u.Hostnames, users: users})
 			if d.IsEarlier {
-				p.note("volume %s has its data of %s, because the backup could not save it", d.Name, d.At.UTC().Format(timeFormat))
+				p.notes = append(p.notes, b.earlierNote(d))
 			}
 		case isMounted && slices.Contains(b.Absent, u.Name):
 			return lacks(u.Name)
@@ -210,4 +210,12 @@ func (p *stackPlan) addData(saved *store.View, b Backup) error {
 		}
 	}
 	return nil
+}
+
+// earlierNote describes data that was not saved with the rest of a backup. It may be recent nevertheless.
+func (b Backup) earlierNote(d Data) string {
+	if b.At().Sub(d.At) <= api.MomentAccuracy {
+		return fmt.Sprintf("volume %s is up to date, but was saved separately, so it may not match the rest of its stack", d.Name)
+	}
+	return fmt.Sprintf("volume %s has its data of %s, because the backup could not save it", d.Name, b.timeOf(d))
 }

@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -172,7 +173,7 @@ func (g Group) summarizeRestore() {
 func restoreNotice(op *api.VolumeOperation, from api.VolumeSnapshot, missing string) string {
 	notice := health.NameBackup(from.ID, from.At)
 	if op.Restoration != "" { // The user has chosen a full backup, whose ID differs from those of its volumes.
-		notice = "the backup of " + from.At.UTC().Format(timeFormat)
+		notice = cmp.Or(op.Notice, "the backup of "+from.At.UTC().Format(timeFormat))
 	}
 	if missing != "" {
 		notice += api.PartialRestore + missing

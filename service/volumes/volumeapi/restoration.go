@@ -42,6 +42,8 @@ type VolumeRestore struct {
 	HostPath string
 	// Hostnames replaces the hostnames in the snapshot, if it is set.
 	Hostnames []api.DataHostname
+	// Notice names the origin of the data, if the snapshot cannot: the moments of an idle volume share one old snapshot.
+	Notice string
 }
 
 // progressEvery is how often Prepare reports its progress.
@@ -196,6 +198,7 @@ func (m VolumeRestore) operationOn(u *volumes.Use) api.VolumeOperation {
 		Source:    m.Source,
 		Snapshot:  m.Snapshot,
 		Hostnames: m.Hostnames,
+		Notice:    m.Notice,
 	}
 }
 
