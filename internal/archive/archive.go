@@ -85,6 +85,8 @@ func withReason(err error) error {
 func (a *archive) ID() string   { return a.catalog.ID() }
 func (a *archive) Close() error { return a.store.Close() }
 
+func (a *archive) Retrying() error { return a.store.Retrying() }
+
 func (a *archive) Plan() *api.BackupPlan {
 	return &api.BackupPlan{Target: a.at, Passphrase: a.catalog.DataKey(), RandomKey: true, Folder: backup.ClusterFolder}
 }

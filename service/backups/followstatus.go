@@ -84,6 +84,9 @@ func (f *follower) statusAt(now time.Time) api.ContinuousStatus {
 			why = "a moment is still being stored, with its images and the cluster's state"
 		}
 		why = cmp.Or(f.recording.problem, why)
+		if err := f.archive.Retrying(); err != nil {
+			why = bounded([]string{err.Error()})[0]
+		}
 		s.Timeline.Gaps = f.queue[0].moment.Timeline.Gaps // They may have begun before that moment.
 		s.Timeline = withGapForAll(s.Timeline, f.queue[0].moment.At, why)
 	}

@@ -1,11 +1,13 @@
 package backups
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/moments"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 	"github.com/shoal-cluster/shoal/service/volumes"
 )
@@ -74,5 +76,22 @@ func TestEstimateLeavesOutARestore(t *testing.T) {
 		if (f.addedBytes > 0) != step.isCounted {
 			t.Errorf("read %d has added %d bytes to the estimate", i, f.addedBytes)
 		}
+	}
+}
+
+// failingArchive repeats a request after an error.
+type failingArchive struct {
+	Archive
+	err error
+}
+
+func (a failingArchive) Retrying() error { return a.err }
+
+func TestGapNamesTheErrorThatIsBeingRetried(t *testing.T) {
+	const why = "target s3://bucket: 503 Service Unavailable"
+	f := &follower{archive: failingArchive{err: errors.New(why)}}
+	f.queue = []draft{{moment: moments.Moment{At: second(0)}}}
+	if gaps := f.statusAt(second(20)).Timeline.OpenGaps(); len(gaps) != 1 || gaps[0].Why != why {
+		t.Errorf("got the gaps %+v, want one with the cause %q", gaps, why)
 	}
 }

@@ -13,6 +13,8 @@ import (
 // MomentArchive is the part of an Archive that holds continuous backups. Histories are passed by name.
 type MomentArchive interface {
 	moments.Source
+	// Retrying returns the error after which a request to the target is being repeated, or nil.
+	Retrying() error
 	// PrepareMoments creates the place to which nodes write their changes.
 	PrepareMoments(ctx context.Context) error
 	// SaveState stores the cluster's state for moments. ReadState reads it by the returned ID.

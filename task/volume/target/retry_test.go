@@ -74,3 +74,20 @@ func TestSlowAttemptsAreRepeated(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRetryingNamesTheErrorUntilTheCallReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target, failure := &Target{retries: defaultRetries()}, throttled("")
+		var seen []error
+		_, err := call(t.Context(), target, "write", "a", 0, func(context.Context) (any, error) {
+			seen = append(seen, target.Retrying())
+			if len(seen) == 1 {
+				return nil, failure
+			}
+			return nil, nil
+		})
+		if err != nil || seen[0] != nil || !errors.Is(seen[1], failure) || target.Retrying() != nil {
+			t.Errorf("the attempts saw %v; the call returned %v, and left %v", seen, err, target.Retrying())
+		}
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -43,6 +44,16 @@ type Target struct {
 	backend backend
 	retries retryPolicy
 	folder  string // folder is the prefix of all names; see Enter.
+	// retrying is the last error of a call that has not returned yet.
+	retrying atomic.Pointer[error]
+}
+
+// Retrying returns the error after which a call is being repeated, or nil. The call itself reports it only after minutes.
+func (t *Target) Retrying() error {
+	if err := t.retrying.Load(); err != nil {
+		return fmt.Errorf("target %s: %w", t.url, *err)
+	}
+	return nil
 }
 
 // Enter makes all names relative to a folder of the target. It must be called before the target is used concurrently.
@@ -148,6 +159,8 @@ func call[T any](ctx context.Context, t *Target, verb, name string, size int64, 
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no answer within %s", timeout))
 	defer cancel()
 	var firstFailure time.Time
+	var retried *error
+	defer func() { t.retrying.CompareAndSwap(retried, nil) }()
 	for n := 1; ctx.Err() == nil; n++ {
 		if result, err = attempt(ctx, op); err == nil {
 			return result, nil
@@ -155,6 +168,8 @@ func call[T any](ctx context.Context, t *Target, verb, name string, size int64, 
 		if n == 1 {
 			firstFailure = time.Now()
 		}
+		retried = new(err)
+		t.retrying.Store(retried)
 		var delay time.Duration
 		delay, err = t.retries.next(failures{count: n, last: err, elapsed: time.Since(firstFailure), opening: verb == verbOpen})
 		if err != nil {
