@@ -36,7 +36,7 @@ func (t Timeline) OpenGaps() []TimelineGap {
 	return slices.DeleteFunc(slices.Clone(t.Gaps), func(g TimelineGap) bool { return !g.To.IsZero() })
 }
 
-// TimelineGap is a span in which some data may not be restorable to within MomentAccuracy.
+// TimelineGap is a span in which some data cannot be restored to within MomentAccuracy.
 type TimelineGap struct {
 	// Volumes names the affected data, and Stacks the stacks that use it. If Volumes is empty, everything is affected.
 	Volumes []string `json:",omitempty"`

@@ -97,7 +97,7 @@ func stacksWithData(t *testing.T, stacks ...string) *store.View {
 	return w.View()
 }
 
-func TestTimeInAGapIsRefusedOnlyForOldData(t *testing.T) {
+func TestRefusalInAGapSaysHowOldTheDataIs(t *testing.T) {
 	h, records := backuprules.History{ClusterID: "cluster"}, momentRecords{}
 	blog := Data{Name: "blog", At: second(40), IsEarlier: true}
 	lacking := backupOfSecond(200, blog)
@@ -123,7 +123,7 @@ func TestTimeInAGapIsRefusedOnlyForOldData(t *testing.T) {
 		at, want    int
 		refusal     string
 	}{
-		{name: "recent data", stack: "shop", at: 113, want: 100},
+		{name: "recent data that was read separately", stack: "shop", at: 113, refusal: "up to 15s older than that time, and may not fit"},
 		{name: "old data in a recent moment", stack: "shop", at: 114, refusal: h.Name() + ", whose data is up to 16s older"},
 		{name: "another stack", stack: "blog", at: 101, refusal: "up to 1m1s older"},
 		{name: "all stacks", at: 101, refusal: "up to 1m1s older"},

@@ -87,7 +87,7 @@ func chooseInHistory(
 	return b.withNewerData(all), err
 }
 
-// chooseInGap returns the first candidate whose data is recent enough for the time of a request.
+// chooseInGap returns the first candidate that stands for the time of a request.
 func chooseInGap(ctx context.Context, archive Archive, gap *moments.GapError, candidates []Backup, r api.RestoreRequest) (Backup, error) {
 	var offers []moments.Offer
 	for _, b := range candidates {
@@ -106,9 +106,9 @@ func chooseInGap(ctx context.Context, archive Archive, gap *moments.GapError, ca
 // offerOf describes what a request would restore from a backup. Only the saved state knows which data belongs to a stack.
 func offerOf(ctx context.Context, archive Archive, b Backup, r api.RestoreRequest) (moments.Offer, error) {
 	if r.Stack == "" {
-		return moments.Offer{ID: b.ID, Until: b.oldestData(), IsPartial: len(b.Absent) > 0}, nil
+		return moments.Offer{ID: b.ID, Until: b.oldestData(), IsPartial: len(b.Absent) > 0, IsMoment: b.moment != nil}, nil
 	}
-	offer := moments.Offer{ID: b.ID, Until: b.At()}
+	offer := moments.Offer{ID: b.ID, Until: b.At(), IsMoment: b.moment != nil}
 	err := readState(ctx, archive, b.stateID(), func(saved *store.Store, _ *bufio.Reader) error {
 		p, refused := planStack(saved.View(), b, api.RestoreRequest{Stack: r.Stack}, false)
 		offer.IsPartial = refused != nil

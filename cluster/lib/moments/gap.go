@@ -41,11 +41,13 @@ type Offer struct {
 	Until time.Time
 	// IsPartial is set if some of the wanted data is missing.
 	IsPartial bool
+	// IsMoment is set for a moment. In a gap, its volumes and its code may have been read at different times.
+	IsMoment bool
 }
 
-// StandsFor reports whether the offer has all data of a time to within api.MomentAccuracy.
+// StandsFor reports whether the offer has all data of a time to within api.MomentAccuracy, and that data fits together.
 func (o Offer) StandsFor(wanted time.Time) bool {
-	return !o.IsPartial && !wanted.IsZero() && wanted.Sub(o.Until) <= api.MomentAccuracy
+	return !o.IsPartial && !o.IsMoment && !wanted.IsZero() && wanted.Sub(o.Until) <= api.MomentAccuracy
 }
 
 // Refusal returns the error for a time for which no offer stands. It names the offer with the newest data, and says how old
@@ -80,5 +82,9 @@ func (o Offer) describe(wanted time.Time) string {
 		return ""
 	}
 	age := (wanted.Sub(o.Until) + time.Second - 1).Truncate(time.Second)
-	return ", whose data is up to " + age.String() + " older than that time"
+	text := ", whose data is up to " + age.String() + " older than that time"
+	if o.IsMoment {
+		text += ", and may not fit together"
+	}
+	return text
 }

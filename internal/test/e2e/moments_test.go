@@ -177,9 +177,11 @@ func (c *momentCluster) restoreRandomMoment(app *momentApp, from, to time.Time) 
 		c.copies++
 		name := fmt.Sprint("copy", c.copies)
 		r := c.backup("restore", "--stack", app.name, "--at", at.Format(time.RFC3339Nano), "--as", name)
-		// A time in a gap may have recent data, which is then checked like any other.
-		if gap, isInGap := c.gapAt(app.name, at); isInGap && r.Code != 0 {
+		if gap, isInGap := c.gapAt(app.name, at); isInGap {
 			t.Logf("%s has a gap at %s: %+v", app.name, at.Format(time.StampMilli), gap)
+			if r.Code == 0 {
+				t.Fatalf("a time in a gap was restored: %s", r.Stdout)
+			}
 			contains(t, r.Stdout+r.Stderr, "gap")
 			if from = gap.To; from.IsZero() {
 				from = time.Now()

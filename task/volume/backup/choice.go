@@ -69,8 +69,8 @@ type chooser struct {
 	index   *moments.Index
 }
 
-// Choose finds the wanted data. A time in a gap without recent data, or a moment that is missing or damaged, is an error,
-// and never leads to other data. An unknown ID is reported by the methods that read it.
+// Choose finds the wanted data. A time in a gap, or a moment that is missing or damaged, is an error, and never leads to
+// other data. An unknown ID is reported by the methods that read it.
 func (r *Repository) Choose(ctx context.Context, w Wanted) (Choice, error) {
 	list, err := r.List(ctx)
 	if err != nil && !w.isByID() {
@@ -345,7 +345,7 @@ func (c *chooser) findMoment(ctx context.Context, scheduled Snapshot) (_ moments
 	affects := func(g api.TimelineGap) bool { return g.AffectsVolume(c.volume) }
 	m, isFound, err := c.index.Find(ctx, moments.Query{History: c.cluster.list.chosen, At: c.At, Affects: affects})
 	if gap, isGap := errors.AsType[*moments.GapError](err); isGap {
-		return c.chooseInGap(gap, scheduled)
+		return moments.Moment{}, false, c.checkGap(gap, scheduled)
 	}
 	if isFound || err != nil && !errors.Is(err, moments.ErrUnreadable) {
 		return m, isFound, err
@@ -368,25 +368,20 @@ func (c *chooser) findMoment(ctx context.Context, scheduled Snapshot) (_ moments
 	return m, false, err
 }
 
-// chooseInGap is findMoment for a time in a gap. It returns an error unless the data of the last moment or of the scheduled
-// backup is recent enough.
-func (c *chooser) chooseInGap(gap *moments.GapError, scheduled Snapshot) (_ moments.Moment, isFound bool, _ error) {
+// checkGap returns an error unless the scheduled backup stands for a time in a gap.
+func (c *chooser) checkGap(gap *moments.GapError, scheduled Snapshot) error {
 	var offers []moments.Offer
 	if _, data, err := c.inMoment(gap.Before); err == nil {
-		offer := moments.Offer{ID: gap.Before.ID(), Until: data.At}
-		if offer.StandsFor(c.At) {
-			return gap.Before, true, nil
-		}
-		offers = append(offers, offer)
+		offers = append(offers, moments.Offer{ID: gap.Before.ID(), Until: data.At, IsMoment: true})
 	}
 	if scheduled.ID != "" {
 		offer := moments.Offer{ID: scheduled.ID, Until: scheduled.Time}
 		if offer.StandsFor(c.At) || gap.HasEndedBefore(scheduled.Time) {
-			return moments.Moment{}, false, nil
+			return nil
 		}
 		offers = append(offers, offer)
 	}
-	return moments.Moment{}, false, gap.Refusal(c.At, "--backup", offers...)
+	return gap.Refusal(c.At, "--backup", offers...)
 }
 
 // inMoment returns the volume as a moment has it. If the moment does not have the volume, it counts as behind with it.

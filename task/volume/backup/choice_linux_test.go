@@ -119,13 +119,13 @@ func TestChooseAmongMoments(t *testing.T) {
 	c.refuses(Wanted{}, "damaged or missing")
 }
 
-func TestTimeInAGapIsRefusedOnlyForOldData(t *testing.T) {
+func TestRefusalInAGapSaysHowOldTheDataIs(t *testing.T) {
 	c := newContinuousTarget(t)
 	gap := api.TimelineGap{Volumes: []string{"db"}, From: c.at(1), To: c.at(6)}
 	c.addMoment(2, false)
 	c.addMoment(4, true)
 	c.addMoment(6, false, gap)
-	c.chooses(Wanted{At: c.at(2).Add(14 * time.Second)}, "at-2")
+	c.refuses(Wanted{At: c.at(2).Add(14 * time.Second)}, "up to 15s older than that time, and may not fit")
 	c.refuses(Wanted{At: c.at(2).Add(15 * time.Second)}, "up to 16s older")
 	c.refuses(Wanted{At: c.at(4)}, "--backup "+c.full.ID)
 }
