@@ -20,18 +20,28 @@ func (c converter) withFileMode(r fileRef, key string, s types.ServiceConfig, fi
 	if c.semantics != ComposeSemantics || file == "" || c.disk.none {
 		return r
 	}
-	info, err := os.Stat(file)
-	if err != nil {
-		// A checkout without the file keeps the secret's content, so it keeps the mode, too.
+	deployed := func() fileRef {
 		return deployedReference(r, c.disk.inputs.deployedContainer(c.deployedName(c.stack, key)))
 	}
+	info, err := os.Stat(file)
+	if err != nil {
+		return deployed() // A checkout without the file keeps the secret's content, so it keeps the mode, too.
+	}
 	uid, gid, hasOwner := projectdir.OwnerOf(info)
+	owned := r
+	owned.uid, owned.gid = strconv.Itoa(uid), strconv.Itoa(gid)
 	user, _, _ := strings.Cut(s.User, ":")
 	// An entrypoint that starts as root may change to a user who could not read a private file.
-	isOwnedByUser := hasOwner && uid != 0 && user == strconv.Itoa(uid)
-	r.mode = modeInContainer(info.Mode(), isOwnedByUser)
+	mayBePrivate := hasOwner && user != "" && user != "0" && info.Mode()&otherRead == 0
+	if mayBePrivate {
+		// A private file that the container's user already has stays theirs, whoever owns this checkout.
+		if had := deployed(); had.uid == user && had.mode&otherRead == 0 {
+			owned = had
+		}
+	}
+	r.mode = modeInContainer(info.Mode(), mayBePrivate && owned.uid == user)
 	if r.mode&otherRead == 0 {
-		r.uid, r.gid = strconv.Itoa(uid), strconv.Itoa(gid)
+		r.uid, r.gid = owned.uid, owned.gid
 	}
 	return r
 }
@@ -42,11 +52,11 @@ const (
 	ownerExecute fs.FileMode = 0o100
 )
 
-func modeInContainer(local fs.FileMode, isOwnedByUser bool) fs.FileMode {
+func modeInContainer(local fs.FileMode, isPrivate bool) fs.FileMode {
 	switch {
 	case !local.IsRegular():
 		return 0o444
-	case isOwnedByUser && local&otherRead == 0:
+	case isPrivate:
 		return local&0o550 | ownerRead
 	case local&ownerExecute != 0:
 		return 0o555
@@ -61,6 +71,11 @@ func deployedReference(r fileRef, deployed *swarm.ContainerSpec) fileRef {
 	}
 	for _, had := range deployed.Secrets {
 		if had.SecretName == r.name && had.File != nil && had.File.Name == r.target {
+			r.uid, r.gid, r.mode = had.File.UID, had.File.GID, had.File.Mode
+		}
+	}
+	for _, had := range deployed.Configs {
+		if had.ConfigName == r.name && had.File != nil && had.File.Name == r.target {
 			r.uid, r.gid, r.mode = had.File.UID, had.File.GID, had.File.Mode
 		}
 	}
