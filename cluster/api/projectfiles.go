@@ -36,6 +36,20 @@ const (
 	MaxPackedProjectBytes = MaxProjectBytes + MaxProjectEntries*(8<<10)
 )
 
+// ProjectEntry is a file, directory or symlink of an archive, without its content.
+type ProjectEntry struct {
+	Name     string
+	IsDir    bool `json:",omitempty"`
+	Mode     int64
+	UID, GID int
+}
+
+// ProjectArchive describes the deployed archive of a project path.
+type ProjectArchive struct {
+	Blobs   []Blob         `json:",omitempty"`
+	Entries []ProjectEntry `json:",omitempty"`
+}
+
 // ProjectMount mounts a file or directory of a Compose project into a container.
 type ProjectMount struct {
 	Source string // Source is the path in the project, such as ./conf.

@@ -236,8 +236,8 @@ func (c *Client) KeepContent(ctx context.Context, name string, request []api.Blo
 	return Call(ctx, c, endpoint.KeepContent, name, endpoint.None{}, request)
 }
 
-// MatchContent returns the blobs of deployed project files if they unpack to the same data as the client's, and none otherwise.
-func (c *Client) MatchContent(ctx context.Context, name string, request endpoint.ContentComparison) ([]api.Blob, error) {
+// MatchContent returns the blobs, owners and modes of deployed project files if they have the same content as the client's.
+func (c *Client) MatchContent(ctx context.Context, name string, request endpoint.ContentComparison) (api.ProjectArchive, error) {
 	return Call(ctx, c, endpoint.MatchContent, name, endpoint.None{}, request)
 }
 

@@ -28,9 +28,9 @@ var (
 		Rights:  May(access.Read, access.Services),
 		RunsOn:  Leader,
 	})
-	MatchContent = declare[None, ContentComparison, []api.Blob](Spec{
+	MatchContent = declare[None, ContentComparison, api.ProjectArchive](Spec{
 		Name:    "MatchContent",
-		Summary: "returns the blobs of deployed project files if they unpack to the same data as the client's, and none otherwise",
+		Summary: "returns the blobs, owners and modes of deployed project files if they have the same content as the client's",
 		Method:  http.MethodPost,
 		Path:    "/shoal/stacks/{name}/content/match",
 		Rights:  May(access.Update, access.Secrets),
@@ -51,10 +51,10 @@ var (
 type ContentComparison struct {
 	// Secrets has the names of the deployed secrets of one project path, in order.
 	Secrets []string
-	// Packed describes the client's parts of that path, and Unpacked describes the same parts before compression.
-	Packed, Unpacked []api.Blob
-	// Files is a digest of the files without their owners and permissions. If it is set, an equal digest is a match, too.
-	Files string `json:",omitempty"`
+	// Packed describes the client's parts of that path. If these are deployed, the answer has no entries.
+	Packed []api.Blob
+	// Files is a digest of the names and the content of the client's files and symlinks.
+	Files string
 }
 
 // UploadParams are the parameters of UploadContent.

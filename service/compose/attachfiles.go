@@ -27,8 +27,10 @@ type Deployed struct {
 	HasVolume func(name string) bool
 	// IsEmpty reports whether an existing volume is known to be empty. It may be nil.
 	IsEmpty func(name string) bool
-	// Match returns the blobs of a path's deployed secrets if they have the files of an archive, or none. It may be nil.
-	Match func(secrets []string, archive *projectdir.Archive) ([]api.Blob, error)
+	// Match describes a path's deployed secrets if their files have the content of an archive. It may be nil.
+	Match func(secrets []string, archive *projectdir.Archive) (api.ProjectArchive, error)
+	// OneOff is true for a command that accepts the deployed files from any checkout, unless they were edited.
+	OneOff bool
 	// Data lists the stack's volumes and written project files, the oldest first.
 	Data []api.VolumeStatus
 	// Ask gets the questions about local content, and returns "" for no answer. If it is nil, they become warnings.
@@ -51,6 +53,8 @@ type MountedPath struct {
 	InitialData string
 	// IsNewVolume is true if the path becomes a volume now, although the Compose files do not ask for a volume.
 	IsNewVolume bool
+	// Changes says what has changed in deployed project files, by the name of the secret.
+	Changes map[string]string
 }
 
 // maxStackFiles limits the compressed project files of a stack that are kept in memory.
@@ -100,7 +104,7 @@ func (s *Stack) AttachFiles(deployed Deployed) (mounted []MountedPath, warnings 
 		if wrong != nil {
 			err = errors.Join(err, a.checker.errorAt(a.paths[name].where, "%v", wrong))
 		}
-		m := MountedPath{Services: a.users[name], Text: name + " " + text, Path: name}
+		m := MountedPath{Services: a.users[name], Text: name + " " + text, Path: name, Changes: a.paths[name].changes}
 		m.IsNewVolume = a.paths[name].kind == asVolume && !a.paths[name].chosen && had[name] != asVolume && a.paths[name].local != ""
 		if p := a.paths[name]; a.isCopied(p) || p.kind == asFiles && p.written && had[name] != asFiles {
 			m.InitialData = p.local

@@ -52,8 +52,8 @@ func (a *attacher) secretName(p *projectPath, i int) string {
 	return a.pathObjectName(p.name) + "." + strconv.Itoa(i)
 }
 
-// chooseBlobs returns the deployed blobs if they have the archive's files, so that no task is replaced. Otherwise, it
-// returns the archive's own blobs.
+// chooseBlobs returns the deployed blobs if the archive has no change that counts, so that no task is replaced. Otherwise,
+// it returns the archive's own blobs, and records the change in the path.
 func (a *attacher) chooseBlobs(p *projectPath, archive *projectdir.Archive) ([]api.Blob, error) {
 	var secrets []string
 	for i := range a.deployedSecrets(p) {
@@ -62,11 +62,26 @@ func (a *attacher) chooseBlobs(p *projectPath, archive *projectdir.Archive) ([]a
 	if len(secrets) == 0 || a.deployed.Match == nil {
 		return archive.Blobs, nil
 	}
-	blobs, err := a.deployed.Match(secrets, archive)
-	if len(blobs) == 0 {
-		blobs = archive.Blobs
+	deployed, err := a.deployed.Match(secrets, archive)
+	if err != nil {
+		return nil, err
 	}
-	return blobs, err
+	use := projectdir.ForReading
+	switch {
+	case a.deployed.OneOff:
+		use = projectdir.ForOneOff
+	case p.written:
+		use = projectdir.ForWriting
+	}
+	change := archive.Compare(deployed, use)
+	if change == (projectdir.Change{}) {
+		return deployed.Blobs, nil
+	}
+	p.changes = map[string]string{}
+	for _, name := range secrets {
+		p.changes[name] = change.String()
+	}
+	return archive.Blobs, nil
 }
 
 // deployedSecrets returns the number of secrets that a path has in the cluster.

@@ -56,6 +56,8 @@ type projectPath struct {
 	// volume and labels describe the volume that replaces the path if its kind is asVolume.
 	volume string
 	labels map[string]string
+	// changes is MountedPath.Changes.
+	changes map[string]string
 }
 
 // choice returns the text that a user adds to the Compose file to override the path's kind.

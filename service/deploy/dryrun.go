@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/docker/docker/api/types/network"
@@ -108,9 +109,11 @@ func (d *deployment) clientInput(bridges []network.Summary) planner.ClientInput 
 		SecretVariables:       d.stack.SecretVariables,
 		EmptiedEnvFiles:       d.stack.EmptiedEnvFiles,
 		AddressUsers:          d.stack.AddressUsers(),
+		FileChanges:           map[string]string{},
 		Lookups:               map[string]planner.Lookup{},
 	}
 	for _, m := range d.mounted {
+		maps.Copy(input.FileChanges, m.Changes)
 		if m.EmptyArchive != "" {
 			input.EmptyArchives = append(input.EmptyArchives, m.EmptyArchive)
 		}

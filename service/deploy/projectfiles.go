@@ -47,8 +47,9 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 	for _, name := range slices.Sorted(maps.Keys(down)) {
 		deployed.Down = append(deployed.Down, down[name])
 	}
-	deployed.Match = func(secrets []string, archive *projectdir.Archive) ([]api.Blob, error) {
-		return d.matchFiles(ctx, secrets, archive)
+	deployed.OneOff = d.OneOff
+	deployed.Match = func(secrets []string, archive *projectdir.Archive) (api.ProjectArchive, error) {
+		return d.cluster.MatchContent(ctx, d.stack.Name, endpoint.ContentComparison{Secrets: secrets, Packed: archive.Blobs, Files: archive.Digest})
 	}
 	mounted, warnings, err := d.stack.AttachFiles(deployed)
 	d.mounted = mounted
@@ -57,20 +58,6 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 		return err
 	}
 	return d.checkLocalWriters(ctx, deployed.Ask)
-}
-
-// matchFiles implements compose.Deployed.Match. A one-off command accepts the same files from another checkout, such as a
-// teammate's or that of a git commit, although their owners and permissions differ.
-func (d *deployment) matchFiles(ctx context.Context, secrets []string, archive *projectdir.Archive) ([]api.Blob, error) {
-	comparison := endpoint.ContentComparison{Secrets: secrets, Packed: archive.Blobs, Unpacked: archive.Unpacked}
-	blobs, err := d.cluster.MatchContent(ctx, d.stack.Name, comparison)
-	if err != nil || len(blobs) > 0 || !d.OneOff {
-		return blobs, err
-	}
-	if comparison.Files, err = archive.FilesDigest(); err != nil {
-		return nil, err
-	}
-	return d.cluster.MatchContent(ctx, d.stack.Name, comparison)
 }
 
 // addVolumes tells deployed which data the cluster has.

@@ -101,7 +101,7 @@ func TestStack(t *testing.T) {
 		before := s.tasks(t)
 		s.write(t, "motd", "second")
 		contains(t, testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "-c", filepath.Join(s.dir, "stack.yml"), "app")),
-			"config app_motd: tasks are replaced", "replace 1, remove 0; 7 unchanged")
+			"config app_motd: tasks are replaced", "service app_front: tasks are replaced", "replace 2, remove 0; 6 unchanged")
 		index := strings.TrimSpace(testbed.Must(t, m.Shoal("stack", "plan", "--resolve-image", "never", "--format", "{{.Index}}", "-c", filepath.Join(s.dir, "stack.yml"), "app")))
 		contains(t, s.deploy(t, 0, "stack.yml", "app", "--if-index", index), "Updating config app_motd to version 2")
 		contains(t, s.deploy(t, 1, "stack.yml", "app", "--if-index", index), "the cluster has changed since the plan was made")

@@ -7,16 +7,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"slices"
+	"strings"
 	"sync"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
 )
 
-// FilesDigest identifies what git stores of the files in a tar archive: names, content, symlinks and execute bits. So it is
-// the same for all checkouts of a commit, whatever their owner and umask are. write must write the archive.
-func FilesDigest(write func(io.Writer) error) (string, error) {
+// Summary describes a tar archive.
+type Summary struct {
+	// Digest identifies the names and the content of the files and symlinks. So it is the same for all checkouts of a commit.
+	Digest  string
+	Entries []api.ProjectEntry
+}
+
+// Summarize reads the tar archive that write writes.
+func Summarize(write func(io.Writer) error) (Summary, error) {
 	reader, writer := io.Pipe()
 	var writing sync.WaitGroup
 	writing.Go(func() { writer.CloseWithError(write(writer)) })
@@ -24,46 +29,33 @@ func FilesDigest(write func(io.Writer) error) (string, error) {
 	defer reader.Close()
 	hash := sha256.New()
 	archive := tar.NewReader(reader)
-	var entries, size int64
+	var entries []api.ProjectEntry
+	var size int64
 	for {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			return hex.EncodeToString(hash.Sum(nil)), nil
+			return Summary{Digest: hex.EncodeToString(hash.Sum(nil)), Entries: entries}, nil
 		}
 		if err != nil {
-			return "", err
+			return Summary{}, err
 		}
-		// The archive may come from any client, and a few compressed bytes can stand for many entries or a huge file.
-		entries++
+		// The archive may come from any client, and a few compressed bytes can stand for many entries, long names or a huge file.
 		size += min(h.Size, api.MaxProjectBytes+1)
-		if entries > api.MaxProjectEntries || size > api.MaxProjectBytes {
-			return "", ErrTooLarge
+		if len(entries) >= api.MaxProjectEntries || len(h.Name) > maxName || size > api.MaxProjectBytes {
+			return Summary{}, ErrTooLarge
 		}
-		if h.Typeflag == tar.TypeDir {
+		isDir := h.Typeflag == tar.TypeDir
+		// The name is copied, because it can be part of a much larger extended header.
+		entries = append(entries, api.ProjectEntry{Name: strings.Clone(h.Name), IsDir: isDir, Mode: h.Mode, UID: h.Uid, GID: h.Gid})
+		if isDir {
 			continue
 		}
-		fmt.Fprintf(hash, "%q %q %t %d\n", h.Name, h.Linkname, h.Mode&0o100 != 0, h.Size)
+		fmt.Fprintf(hash, "%q %q %d\n", h.Name, h.Linkname, h.Size)
 		if _, err := io.Copy(hash, archive); err != nil {
-			return "", err
+			return Summary{}, err
 		}
 	}
 }
 
-// FilesDigest reads the archive's files again, and returns their FilesDigest. It returns "" if a file does not belong to
-// the owner of the project's directory, because such an owner was set on purpose, and so is part of the file.
-func (a *Archive) FilesDigest() (string, error) {
-	info, err := os.Stat(a.packer.dir.Path)
-	if err != nil {
-		return "", err
-	}
-	owner, _, isKnown := OwnerOf(info)
-	if isKnown && slices.ContainsFunc(a.packer.entries, func(e entry) bool { return e.header.Uid != owner }) {
-		return "", nil
-	}
-	return FilesDigest(func(w io.Writer) error {
-		return a.packer.writeTar(func(plain []byte) error {
-			_, err := w.Write(plain)
-			return err
-		})
-	})
-}
+// maxName is the longest path that Linux accepts.
+const maxName = 4096

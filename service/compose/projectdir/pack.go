@@ -23,8 +23,7 @@ type Archive struct {
 	// Blobs identify the parts, which are gzip streams of at most api.MaxProjectPart bytes. Their concatenation
 	// decompresses to a tar archive.
 	Blobs []api.Blob
-	// Unpacked identifies the parts before compression. Unlike Blobs, it is the same for every client.
-	Unpacked []api.Blob
+	Summary
 	// Parts has the data of the first parts, as far as PackOptions.Budget allows.
 	Parts [][]byte
 	Files int

@@ -16,9 +16,6 @@ import (
 
 // A part ends after the first file, or block of a large file, that brings it to partSize bytes before compression.
 // A small edit thus rarely moves the ends of the parts, and the cluster stores only the part that changed.
-//
-// The uncompressed parts of the same files must stay the same in every release. Otherwise, a deployment replaces tasks
-// for nothing.
 const (
 	partSize  = 3 << 19
 	blockSize = 1 << 19
@@ -28,17 +25,20 @@ const (
 const maxCompressors = 4
 
 // pack computes the archive's parts, and keeps as many of them in memory as the options allow.
-func (p *packer) pack() error {
+func (p *packer) pack() (err error) {
 	packed := 0
-	return p.eachPart(func(int) bool { return true }, func(j *partJob) error {
-		packed += len(j.data)
-		if p.options.Budget == nil || packed <= *p.options.Budget {
-			p.archive.Parts = append(p.archive.Parts, j.data)
-		}
-		p.archive.Blobs = append(p.archive.Blobs, api.BlobOf(j.data))
-		p.archive.Unpacked = append(p.archive.Unpacked, j.unpacked)
-		return nil
+	p.archive.Summary, err = Summarize(func(w io.Writer) error {
+		return p.eachPart(func(int) bool { return true }, func(j *partJob) error {
+			packed += len(j.data)
+			if p.options.Budget == nil || packed <= *p.options.Budget {
+				p.archive.Parts = append(p.archive.Parts, j.data)
+			}
+			p.archive.Blobs = append(p.archive.Blobs, api.BlobOf(j.data))
+			_, err := w.Write(j.plain)
+			return err
+		})
 	})
+	return err
 }
 
 // EachPart calls use for the given parts of the archive. It reads the files again for parts that are not in memory, and
@@ -74,9 +74,8 @@ func (a *Archive) EachPart(blobs []api.Blob, use func(blob api.Blob, data []byte
 
 // partJob is a part on its way through compression.
 type partJob struct {
-	number   int
-	data     []byte
-	unpacked api.Blob
+	number      int
+	plain, data []byte // the part before and after compression
 }
 
 // eachPart reads all files, compresses the wanted parts, and calls use for them in order.
@@ -85,10 +84,7 @@ func (p *packer) eachPart(wanted func(number int) bool, use func(*partJob) error
 	flush := func() error {
 		var compressing sync.WaitGroup
 		for _, j := range batch {
-			compressing.Go(func() {
-				j.unpacked = api.BlobOf(j.data)
-				j.data = compress(j.data)
-			})
+			compressing.Go(func() { j.data = compress(j.plain) })
 		}
 		compressing.Wait()
 		for _, j := range batch {
@@ -102,7 +98,7 @@ func (p *packer) eachPart(wanted func(number int) bool, use func(*partJob) error
 	next := 0
 	err := p.writeTar(func(plain []byte) error {
 		if wanted(next) {
-			batch = append(batch, &partJob{number: next, data: bytes.Clone(plain)})
+			batch = append(batch, &partJob{number: next, plain: bytes.Clone(plain)})
 		}
 		next++
 		if len(batch) < min(runtime.GOMAXPROCS(0), maxCompressors) {

@@ -52,7 +52,7 @@ func addPreview(c *api.PlannedChange, check serviceCheck, preview api.Preview) {
 	case c.Action == Remove && len(preview.Volumes) == 0:
 		return
 	case c.Action == Unchanged:
-		return // The deployment plan's entry for the changed secret or config already says that the service's tasks are replaced.
+		return // Only a secret or config of the service changes, and this plan is not shown.
 	}
 	c.Preview = &preview
 	if check.movesFrom != nil && c.Action == InPlace && moves(*check.movesFrom, check.request.Spec.Mode, preview) {

@@ -2,6 +2,7 @@ package planner
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -34,11 +35,12 @@ func (p *planner) planSecrets() {
 		}
 		p.created.Secrets = append(p.created.Secrets, ahead)
 		op.Verb = VerbUpdate
+		change := cmp.Or(p.FileChanges[o.Name], "content changed")
 		switch {
 		case len(users) > 0:
-			p.result.add(op, Replace, "content changed, used by "+strings.Join(users, ", "))
+			p.result.add(op, Replace, change+", used by "+strings.Join(users, ", "))
 		case isNew:
-			p.result.add(op, InPlace, "content changed, and no service uses it")
+			p.result.add(op, InPlace, change+", and no service uses it")
 		case !maps.Equal(p.state.Secrets[i].Spec.Labels, o.Labels):
 			p.result.add(op, InPlace, "labels")
 		default:
@@ -90,6 +92,22 @@ func (p *planner) usesNewVersion(spec swarm.ServiceSpec) bool {
 		}
 	}
 	return false
+}
+
+// describeNewVersionUsers shows that a new version of a secret or config replaces the tasks of the services that use it,
+// although their specs may stay the same.
+func (p *planner) describeNewVersionUsers() {
+	users := map[string]bool{}
+	for _, op := range p.result.Operations {
+		if op.Service != nil && op.ID != "" && p.usesNewVersion(op.Service.Spec) {
+			users[op.Name] = true
+		}
+	}
+	for i, c := range p.result.Changes {
+		if c.Kind == string(api.KindService) && users[c.Name] {
+			p.result.Changes[i].Action = Replace
+		}
+	}
 }
 
 // templateDriver returns the name of a config's template driver, or "" if it has none.

@@ -41,6 +41,8 @@ type ClientInput struct {
 	AddressUsers    map[netip.Addr]string  `json:",omitempty"`
 	// EmptyArchives names the secrets of writable project files whose directories are empty on the client.
 	EmptyArchives []string `json:",omitempty"`
+	// FileChanges says what has changed in project files, such as "owner changed", by the name of the secret.
+	FileChanges map[string]string `json:",omitempty"`
 	// NewNetworks lists the external networks that the client creates before it submits the deployment.
 	NewNetworks []network.CreateRequest `json:",omitempty"`
 	// Lookups has the answers to api.DeploymentPlan.Lookups, by image.

@@ -152,6 +152,7 @@ func (p *planner) planStack(ctx context.Context) error {
 	p.describeGroups()
 	p.describeLeftovers()
 	if p.purpose == ForDryRun {
+		p.describeNewVersionUsers()
 		p.askAboutOverridePorts()
 		p.askAboutHealthChecks()
 		p.warnOfRevertedChanges()

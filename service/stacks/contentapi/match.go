@@ -5,6 +5,7 @@ import (
 	"compress/gzip"
 	"context"
 	"io"
+	"slices"
 
 	"github.com/shoal-cluster/shoal/cluster/access"
 	"github.com/shoal-cluster/shoal/cluster/api"
@@ -14,57 +15,37 @@ import (
 	"github.com/shoal-cluster/shoal/service/control"
 )
 
-// match serves endpoint.MatchContent. Equal files can have different blobs, because the output of gzip depends on the
-// version of Go and on the processor.
-func match(ctx context.Context, c *control.Control, stack string, q endpoint.ContentComparison) ([]api.Blob, error) {
+// match serves endpoint.MatchContent. Equal files can have different blobs, because archives have owners and modes, and
+// because the output of gzip depends on the version of Go and on the processor.
+func match(ctx context.Context, c *control.Control, stack string, q endpoint.ContentComparison) (api.ProjectArchive, error) {
+	var none, deployed api.ProjectArchive
 	if err := c.May(access.Update, access.Secrets, "with project files", stack); err != nil {
-		return nil, err
+		return none, err
 	}
-	if err := validate(api.Content{Blobs: q.Unpacked}); err != nil {
-		return nil, err
-	}
-	none := []api.Blob{}
-	deployed := none
 	for _, name := range q.Secrets {
 		f, ok := c.View().Secrets.One(store.ByName, name)
-		if !ok || f.Content == nil || f.Content.Stack != stack || len(deployed) > api.MaxProjectEntries {
+		if !ok || f.Content == nil || f.Content.Stack != stack || len(deployed.Blobs) > api.MaxProjectEntries {
 			return none, nil
 		}
-		deployed = append(deployed, f.Content.Blobs...)
+		deployed.Blobs = append(deployed.Blobs, f.Content.Blobs...)
 	}
-	if q.Files != "" && hasFiles(ctx, c.Content, stack, deployed, q.Files) {
+	if slices.Equal(deployed.Blobs, q.Packed) {
 		return deployed, nil
 	}
-	if len(deployed) != len(q.Packed) || len(deployed) != len(q.Unpacked) {
-		return none, nil
-	}
-	for i, blob := range deployed {
-		if blob != q.Packed[i] && !unpacksTo(ctx, c.Content, stack, blob, q.Unpacked[i]) {
-			return none, nil
-		}
-	}
-	return deployed, nil
-}
-
-// unpacksTo reports whether a stored blob has the wanted data after decompression. A blob that cannot be read does not,
-// so that a deployment replaces it.
-func unpacksTo(ctx context.Context, blobs control.ContentStore, stack string, blob, want api.Blob) bool {
-	var data bytes.Buffer
-	err := unpack(ctx, &data, blobs, stack, blob, want.Size+1)
-	return err == nil && api.BlobOf(data.Bytes()) == want
-}
-
-// hasFiles reports whether the stored parts of an archive have a projectdir.FilesDigest.
-func hasFiles(ctx context.Context, blobs control.ContentStore, stack string, parts []api.Blob, want string) bool {
-	digest, err := projectdir.FilesDigest(func(w io.Writer) error {
-		for _, part := range parts {
-			if err := unpack(ctx, w, blobs, stack, part, api.MaxProjectPart); err != nil {
+	summary, err := projectdir.Summarize(func(w io.Writer) error {
+		for _, part := range deployed.Blobs {
+			if err := unpack(ctx, w, c.Content, stack, part, api.MaxProjectPart); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	return err == nil && digest == want
+	// An archive that cannot be read does not match, so that a deployment replaces it.
+	if err == nil && summary.Digest == q.Files {
+		deployed.Entries = summary.Entries
+		return deployed, nil
+	}
+	return none, ctx.Err()
 }
 
 // unpack writes at most limit bytes of a blob's decompressed data.
