@@ -64,16 +64,13 @@ func chooseInHistory(
 		if hasScheduled && gap.HasEndedBefore(scheduled.oldestData()) {
 			return scheduled, nil
 		}
+		// The scheduled backup comes first, so that a damaged moment cannot prevent its restore.
 		var candidates []Backup
-		if !gap.Before.At.IsZero() {
-			b, err := backupOf(gap.Before)
-			if err != nil {
-				return Backup{}, err
-			}
-			candidates = append(candidates, b.withNewerData(all))
-		}
 		if hasScheduled {
 			candidates = append(candidates, scheduled)
+		}
+		if b, err := backupOf(gap.Before); err == nil && !gap.Before.At.IsZero() {
+			candidates = append(candidates, b.withNewerData(all))
 		}
 		return chooseInGap(ctx, archive, gap, candidates, r)
 	}

@@ -191,7 +191,7 @@ func (x *Index) findIn(ctx context.Context, newest Moment, n int, q Query) (Mome
 	if lost, isGap := errors.AsType[*GapError](err); isGap {
 		m = lost.Before
 	} else if err != nil {
-		return Moment{}, err
+		m = Moment{} // A time in a gap needs no readable moment.
 	}
 	gaps := newest.Timeline.Gaps
 	expected, isExpected := x.expected[history]

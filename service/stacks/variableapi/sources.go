@@ -228,7 +228,7 @@ func Restore(
 			next = rolledBack(stored, from, sources, hadLocally(&tx.View, sources, files))
 		}
 		for _, v := range variables {
-			if _, isSet := api.FindVariable(stored, v.Name); !isSet || !isRollback {
+			if _, isSet := api.FindVariable(next, v.Name); !isSet || !isRollback {
 				next = with(next, v)
 			}
 		}
