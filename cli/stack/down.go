@@ -140,7 +140,7 @@ func checkProtection(ctx context.Context, cli *command.CLI, in command.Input, st
 	protected, err := cli.Cluster().ProtectedStacks(ctx)
 	if !slices.Contains(protected, stack) {
 		// An older leader protects no stack. A role that may not read the list is no administrator, so the leader refuses it.
-		if errdefs.IsNotFound(err) || errdefs.IsPermissionDenied(err) {
+		if errdefs.IsNotImplemented(err) || errdefs.IsPermissionDenied(err) {
 			return nil
 		}
 		return err

@@ -88,7 +88,7 @@ func (w *waiter) advise(ctx context.Context, report *events.RolloutError, hints 
 	releases, _ := w.cluster.Releases(ctx, w.stack.Name) // Without the history, no rollback is recommended.
 	after := w.Aftermath(w.stack.Name, slices.ContainsFunc(releases, func(r api.Release) bool { return r.Worked() }))
 	after.HasRestorePoint = after.MayHaveChangedData && w.hasRestorePoint(ctx)
-	after.SavedPoint = w.savedPoint != ""
+	after.SavedPoint = w.savedPoint != "" && w.stack.Source != api.SourceOneOff // A one-off command has printed its own way back.
 	after.Hints = hints
 	after.FromGit = w.Unattended
 	after.IsRollback = w.release != 0
