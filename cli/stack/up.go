@@ -288,6 +288,8 @@ func upOptions(files *stackFiles, in command.Input) (options deploy.Options, err
 	}
 	// A name in a file or in the environment applies to every command, so it does not show what the user means.
 	options.NamesStack = in.Changed("project-name")
+	// Named services may share their files with others, whose tasks must stay.
+	options.SendsExactFiles = in.Bool("force-recreate") && len(in.Args) == 0
 	options.KeepImagesAfterDown = true
 	options.OnlyNewWarnings = true
 	options.WarnOfOrphans = true

@@ -86,6 +86,23 @@ func TestCheckoutOfAnotherUser(t *testing.T) {
 	}
 }
 
+func TestForceRecreateSendsTheOwner(t *testing.T) {
+	u := newProjectUser(t, map[string]string{"shop/conf/a": "one", "shop/compose.yaml": mountingProject("./conf/a:/a:ro")})
+	u.chmod("shop/conf/a", 0o644)
+	deploy := func(owner int, flags string) string {
+		u.chown("shop", owner)
+		u.run("shop", "up --pull never"+flags, 0)
+		return u.spec("shop_web").TaskTemplate.ContainerSpec.Secrets[0].SecretID
+	}
+	first := deploy(1000, "")
+	if deploy(0, "") != first {
+		t.Error("another owner of the checkout has replaced the files")
+	}
+	if deploy(0, " --force-recreate") == first {
+		t.Error("--force-recreate has kept the files of the former owner")
+	}
+}
+
 func TestSecretsAndConfigsOfAnotherUser(t *testing.T) {
 	u := newProjectUser(t, map[string]string{
 		"shop/key":  "key",

@@ -33,7 +33,7 @@ func (c converter) withFileMode(r fileRef, key string, s types.ServiceConfig, fi
 	user, _, _ := strings.Cut(s.User, ":")
 	// An entrypoint that starts as root may change to a user who could not read a private file.
 	mayBePrivate := hasOwner && user != "" && user != "0" && info.Mode()&otherRead == 0
-	if mayBePrivate {
+	if mayBePrivate && owned.uid != user {
 		// A private file that the container's user already has stays theirs, whoever owns this checkout.
 		if had := deployed(); had.uid == user && had.mode&otherRead == 0 {
 			owned = had

@@ -54,6 +54,8 @@ type Options struct {
 
 	// Prune removes the stack's services that the Compose file does not contain.
 	Prune bool
+	// SendsExactFiles replaces deployed project files even if they differ only in owners and modes that do not count.
+	SendsExactFiles bool
 	// IgnoreOrphans says that other Compose files define further services of the project.
 	IgnoreOrphans bool
 	// ResolveImage says when the registry is asked for the digest of an image. The default is ResolveAlways.

@@ -49,6 +49,9 @@ func (d *deployment) attachFiles(ctx context.Context, deployed compose.Deployed)
 	}
 	deployed.OneOff = d.OneOff
 	deployed.Match = func(secrets []string, archive *projectdir.Archive) (api.ProjectArchive, error) {
+		if d.SendsExactFiles {
+			return api.ProjectArchive{Blobs: archive.Blobs}, nil
+		}
 		return d.cluster.MatchContent(ctx, d.stack.Name, endpoint.ContentComparison{Secrets: secrets, Packed: archive.Blobs, Files: archive.Digest})
 	}
 	mounted, warnings, err := d.stack.AttachFiles(deployed)

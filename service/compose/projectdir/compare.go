@@ -48,7 +48,7 @@ func (a *Archive) Compare(deployed api.ProjectArchive, use Use) (c Change) {
 		isDir := func(e api.ProjectEntry) bool { return e.IsDir }
 		local, had = slices.DeleteFunc(slices.Clone(local), isDir), slices.DeleteFunc(slices.Clone(had), isDir)
 	}
-	if len(deployed.Blobs) == 0 || !slices.EqualFunc(local, had, func(a, b api.ProjectEntry) bool { return a.Name == b.Name }) {
+	if len(deployed.Blobs) == 0 || !slices.EqualFunc(local, had, haveSameName) {
 		return Change{Content: true}
 	}
 	checkoutOwner := a.packer.dir.owner()
@@ -73,6 +73,11 @@ func (a *Archive) Compare(deployed api.ProjectArchive, use Use) (c Change) {
 		c.Mode = c.Mode || changedBits != 0
 	}
 	return c
+}
+
+// haveSameName compares a local entry with one from the leader. JSON has replaced the bytes of its name that are not UTF-8.
+func haveSameName(local, deployed api.ProjectEntry) bool {
+	return string([]rune(local.Name)) == string([]rune(deployed.Name))
 }
 
 // owner returns the user to whom an archive gives the files that a checkout has created.
