@@ -45,7 +45,7 @@ func TestBuildingDeploymentWaitsForARestore(t *testing.T) {
 	if err := up("new"); !errors.Is(err, deployments.ErrBusy) {
 		t.Fatalf("during the restore: %v", err)
 	}
-	must(variableapi.Restore(ctx, w.Control, "shop", password("old"), nil))
+	must(variableapi.Restore(ctx, w.Control, "shop", password("old"), nil, nil))
 	must(w.Store.Update(ctx, func(tx *store.Tx) error {
 		return deployments.Finish(tx, api.Clone(deployments.Last(&tx.View, "shop")), w.Now())
 	}))
