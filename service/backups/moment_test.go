@@ -129,7 +129,7 @@ func TestRefusalInAGapSaysHowOldTheDataIs(t *testing.T) {
 		{name: "all stacks", at: 101, refusal: "up to 1m1s older"},
 		{name: "recent data in a scheduled backup", stack: "blog", at: 150, want: 150},
 		{name: "old data in a recent scheduled backup", stack: "shop", at: 150, refusal: "--at scheduled, whose data is up to 30s older"},
-		{name: "data that only a scheduled backup has", stack: "shop", at: 200, refusal: h.Name() + ", whose data is up to 1m20s older"},
+		{name: "data that only a scheduled backup has", stack: "shop", at: 200, refusal: "--at scheduled, whose data is up to 1m20s older"},
 	} {
 		b, err := chooseInHistory(t.Context(), archive, index, h, scheduled, api.RestoreRequest{Stack: c.stack, At: second(c.at)})
 		if !isRefusal(err, c.refusal) || err == nil && !b.At().Equal(second(c.want)) {
