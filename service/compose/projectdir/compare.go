@@ -61,7 +61,7 @@ func (a *Archive) Compare(deployed api.ProjectArchive, use Use) (c Change) {
 			changedBits &= 0o100
 		case ForReading:
 			usable = 0o5
-			// Nobody can use more write permissions. Fewer count, because some programs refuse a file that others may write.
+			// A read-only mount ignores added write permissions. Removed ones count: some programs refuse a file that others may write.
 			changedBits &^= e.Mode & 0o222
 		case ForWriting:
 		}
