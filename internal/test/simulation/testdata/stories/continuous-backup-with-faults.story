@@ -1,7 +1,7 @@
 # Moments go on across a move, a change of leaders, a failover and an outage of the target. A lost node delays no other stack.
 seed 1
 cluster managers=3 workers=1
-journal-deploy name=shop ha=true
+journal-deploy name=shop ha=true not-on=h4
 journal-deploy name=blog on=h4
 moments-start span=1h
 +20s volume-move volume=shop_data all=true
