@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -12,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -56,19 +58,37 @@ func check(s suite, pattern string) (err error) {
 	if err != nil {
 		return err
 	}
-	problems := all.problems(pattern == "")
-	// A test fails with any of its subtests. Only a run without the accepted subtests shows whether the rest of it passes.
-	if parents, subtests := all.partlyAccepted(); len(parents) > 0 {
-		fmt.Println("Repeating without the accepted subtests:", strings.Join(parents, ", "))
-		rest, err := s.run(ctx, nil, "-run", exactPattern(parents), "-skip", exactPattern(subtests))
-		if err != nil {
-			return err
-		}
-		problems = append(problems, rest.problems(false)...)
+	problems, err := repeatWithoutAccepted(all, func(flags ...string) (*results, error) { return s.run(ctx, accepted, flags...) })
+	if err != nil {
+		return err
 	}
+	problems = append(problems, all.problems(pattern == "")...)
+	slices.Sort(problems)
+	problems = slices.Compact(problems)
 	fmt.Println(all.summary())
 	if len(problems) > 0 {
 		return errors.New(strings.Join(problems, "\nFAIL: "))
 	}
 	return nil
+}
+
+// repeatWithoutAccepted returns the problems that accepted subtests have hidden. A test fails with any of its subtests, and
+// may then leave out the later ones. So it is repeated until no further accepted subtest fails.
+func repeatWithoutAccepted(first *results, run func(flags ...string) (*results, error)) (problems []string, _ error) {
+	parents, leftOut := first.partlyAccepted()
+	for len(parents) > 0 {
+		fmt.Println("Repeating without the accepted subtests:", strings.Join(parents, ", "))
+		rest, err := run("-run", exactPattern(parents), "-skip", exactPattern(leftOut))
+		if err != nil {
+			return nil, err
+		}
+		problems = append(problems, rest.problems(false)...)
+		for name := range first.accepted {
+			first.states[name] = cmp.Or(first.states[name], rest.states[name])
+		}
+		var subtests []string
+		parents, subtests = rest.partlyAccepted()
+		leftOut = append(leftOut, subtests...)
+	}
+	return problems, nil
 }

@@ -50,6 +50,25 @@ func TestParentOfAcceptedSubtestIsRepeated(t *testing.T) {
 	}
 }
 
+// A test that stops at its first failing step shows one accepted step in each run.
+func TestRepeatsReachLaterSteps(t *testing.T) {
+	const listed = "A/1 A/2"
+	runs := map[string]string{
+		`^A$/^1$`:         "fail:A/2 fail:A end",
+		`^A$/^1$|^A$/^2$`: "fail:A/3 fail:A end",
+	}
+	first := replay("fail:A/1 fail:A end", listed)
+	problems, err := repeatWithoutAccepted(first, func(flags ...string) (*results, error) {
+		return replay(runs[flags[len(flags)-1]], listed), nil
+	})
+	if err != nil || len(problems) != 2 || !strings.HasPrefix(problems[1], "A/3 fails") {
+		t.Errorf("the repeats have the problems %q and the error %v, want the failures of A and A/3", problems, err)
+	}
+	if problems := first.problems(true); len(problems) > 0 {
+		t.Errorf("the first run has the problems %q, although A/2 has failed in a repeat", problems)
+	}
+}
+
 func TestParseAccepted(t *testing.T) {
 	if _, err := parseAccepted(acceptedText); err != nil {
 		t.Error(err)
