@@ -88,6 +88,20 @@ func TestExplain(t *testing.T) {
 	}
 }
 
+// TestExplainDuringRestore checks that the user is not advised to start a service whose data is being replaced.
+func TestExplainDuringRestore(t *testing.T) {
+	w := controltest.New(t)
+	s := api.Clone(w.Create(controltest.Spec("shop_db")))
+	s.Spec.Labels = api.SetStopped(map[string]string{api.StackLabel: "shop", api.RestoringDataLabel: "true"}, true)
+	w.Put(s)
+
+	e, err := serviceapi.Explain(w.Control, "shop_db")
+	want := []string{"the service is stopped for a restore of its data: see 'shoal stack watch shop'"}
+	if err != nil || !slices.Equal(e.Notes, want) {
+		t.Errorf("got the notes %q and the error %v, want %q", e.Notes, err, want)
+	}
+}
+
 // TestExplainMissingRuntime checks that when no node has the requested container runtime, the explanation
 // says how to fix the problem.
 func TestExplainMissingRuntime(t *testing.T) {
