@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// These are timeouts: diagnoseTime for a whole diagnosis, peersTime for the checks with other nodes,
+	// These are timeouts: diagnoseTime for each half of a diagnosis, peersTime for the checks with other nodes,
 	// diskTime for the disk measurement, and askEngineTime for each request to Docker Engine.
 	diagnoseTime  = 5 * time.Second
 	peersTime     = 3 * time.Second
@@ -51,23 +51,40 @@ func NewMachine(engine Engine, dataDir string) *Machine {
 // the connections to its peers. It changes nothing. f contains the facts that the
 // caller already has.
 func (m *Machine) Diagnose(ctx context.Context, f doctor.Facts, node *Node) []doctor.Finding {
-	ctx, cancel := context.WithTimeout(ctx, node.limit(diagnoseTime))
-	defer cancel()
 	f.Now = time.Now()
 	f.Name, _ = os.Hostname() // The other checks are still useful without a hostname.
+	// The experiments load the machine. If they ran meanwhile, a slow machine would blame its engine, disk or firewall.
+	m.measure(ctx, &f, node)
+	experiment(ctx, &f, node)
+	return doctor.Diagnose(f)
+}
+
+// measure adds the facts that depend on how soon the engine, the disk and the peers answer.
+func (m *Machine) measure(ctx context.Context, f *doctor.Facts, node *Node) {
+	ctx, cancel := context.WithTimeout(ctx, node.limit(diagnoseTime))
+	defer cancel()
 	var parts sync.WaitGroup
 	parts.Go(func() { f.Engine = m.engineFacts(ctx) })
-	parts.Go(func() { f.Kernel = kernelFacts() })
 	parts.Go(func() { f.Disk = m.disk.look(ctx, m.dataDir) })
 	if node != nil {
-		facts := node.facts(ctx)
-		f.Member = &facts
+		f.Member = new(node.facts(ctx))
+	}
+	parts.Wait()
+}
+
+// experiment adds the facts that cost much processor time.
+func experiment(ctx context.Context, f *doctor.Facts, node *Node) {
+	ctx, cancel := context.WithTimeout(ctx, node.limit(diagnoseTime))
+	defer cancel()
+	var parts sync.WaitGroup
+	parts.Go(func() { f.Kernel = kernelFacts() })
+	if node != nil {
+		node.experiment(ctx, f.Member)
 	}
 	parts.Wait()
 	if f.IsShortOfSpace() {
-		f.Uses = diskUses(ctx, &f, node)
+		f.Uses = diskUses(ctx, f, node)
 	}
-	return doctor.Diagnose(f)
 }
 
 func (m *Machine) engineFacts(ctx context.Context) doctor.Engine {

@@ -122,20 +122,15 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		f.Hiding = hidingSubnets(state, hostDNSServers())
 		parts.Go(func() { f.NoIPv6 = noIPv6(state) })
 		parts.Go(func() { f.Drift = n.drift(ctx, state) })
-		parts.Go(func() {
-			f.Ports = n.heldPorts(ctx, state)
-			f.Firewall = firewallFacts(ctx, state, f.Ports)
-		})
+		parts.Go(func() { f.Ports = n.heldPorts(ctx, state) })
 		parts.Go(func() { f.Encryption = n.encryptionFacts(state) })
 		f.NetworkProblem = n.Network.Problem()
-		parts.Go(func() { f.Traffic = n.trafficFacts(ctx, state) })
 	}
 	peerState := state
 	if peerState == nil {
 		peerState = n.fallbackState()
 	}
 	parts.Go(func() { f.Underlay = n.underlayFacts(ctx, peerState) })
-	parts.Go(func() { f.SelfTest = n.SelfTest(ctx) })
 	parts.Go(func() { f.Peers = n.probeAllPeers(ctx, peerState) })
 	parts.Wait()
 	for _, p := range f.Peers {
@@ -175,6 +170,17 @@ func (n *Node) facts(ctx context.Context) doctor.Member {
 		f.Raft.IsLearner = slices.Contains(f.Raft.Learners, n.NodeID)
 	}
 	return f
+}
+
+// experiment adds the facts for which the node has to create a container or namespaces, or to run programs.
+func (n *Node) experiment(ctx context.Context, f *doctor.Member) {
+	var parts sync.WaitGroup
+	if state := n.State(); state != nil {
+		parts.Go(func() { f.Firewall = firewallFacts(ctx, state, f.Ports) })
+		parts.Go(func() { f.Traffic = n.trafficFacts(ctx, state) })
+	}
+	parts.Go(func() { f.SelfTest = n.SelfTest(ctx) })
+	parts.Wait()
 }
 
 // noIPv6 returns the reason why containers on this node get no IPv6 addresses. It returns "" if they do, or
