@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// These are timeouts: diagnoseTime for each half of a diagnosis, peersTime for the checks with other nodes,
+	// These are timeouts: diagnoseTime for each step of a diagnosis, peersTime for the checks with other nodes,
 	// diskTime for the disk measurement, and askEngineTime for each request to Docker Engine.
 	diagnoseTime  = 5 * time.Second
 	peersTime     = 3 * time.Second
@@ -53,9 +53,10 @@ func NewMachine(engine Engine, dataDir string) *Machine {
 func (m *Machine) Diagnose(ctx context.Context, f doctor.Facts, node *Node) []doctor.Finding {
 	f.Now = time.Now()
 	f.Name, _ = os.Hostname() // The other checks are still useful without a hostname.
-	// The experiments load the machine. If they ran meanwhile, a slow machine would blame its engine, disk or firewall.
+	// The later steps load the machine. At the same time as the earlier ones, they would make those time out on a slow machine.
 	m.measure(ctx, &f, node)
 	experiment(ctx, &f, node)
+	f.Kernel = kernelFacts()
 	return doctor.Diagnose(f)
 }
 
@@ -72,16 +73,13 @@ func (m *Machine) measure(ctx context.Context, f *doctor.Facts, node *Node) {
 	parts.Wait()
 }
 
-// experiment adds the facts that cost much processor time.
+// experiment adds the facts for which the node sends test packets, creates a container or searches its disk.
 func experiment(ctx context.Context, f *doctor.Facts, node *Node) {
 	ctx, cancel := context.WithTimeout(ctx, node.limit(diagnoseTime))
 	defer cancel()
-	var parts sync.WaitGroup
-	parts.Go(func() { f.Kernel = kernelFacts() })
 	if node != nil {
 		node.experiment(ctx, f.Member)
 	}
-	parts.Wait()
 	if f.IsShortOfSpace() {
 		f.Uses = diskUses(ctx, f, node)
 	}

@@ -209,7 +209,7 @@ func poolOf(s *api.NodeState, subnet netip.Prefix) netip.Prefix {
 	return subnet
 }
 
-// probeTCP tests a TCP connection. A test that is cut short because the whole diagnosis ran out of time
+// probeTCP tests a TCP connection. A test that is cut short because the experiments ran out of time
 // counts as not tried.
 func probeTCP(ctx context.Context, limit time.Duration, from *pathcheck.Endpoint, to netip.AddrPort) doctor.Probe {
 	limited, cancel := context.WithTimeout(ctx, limit)
@@ -234,8 +234,8 @@ func probeUDP(ctx context.Context, from *pathcheck.Endpoint, to netip.AddrPort) 
 	return udpProbeResult(arrived)
 }
 
-// cutShort reports whether a test got less than its full timeout because the whole diagnosis was canceled or
-// reached its deadline.
+// cutShort reports whether a test got less than its full timeout because the experiments were canceled or
+// reached their deadline.
 func cutShort(diagnosis, test context.Context) bool {
 	whole, limited := diagnosis.Deadline()
 	own, _ := test.Deadline()
