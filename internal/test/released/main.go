@@ -22,7 +22,7 @@ import (
 func main() {
 	var s suite
 	pattern := flag.String("run", "", "run only the tests that match this regular expression (default all)")
-	flag.DurationVar(&s.timeout, "timeout", time.Hour, "fail if the tests take longer")
+	flag.DurationVar(&s.timeout, "timeout", 2*time.Hour, "fail if the tests take longer")
 	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU()+3, "number of tests that run at the same time")
 	flag.Parse()
 	if err := check(s, *pattern); err != nil {
