@@ -105,8 +105,8 @@ func mustRun(r *play.Run, command ...string) {
 	run(r, story.NewArgs("must-succeed", true), command...)
 }
 
-// deployJournal deploys a "release" of the stack "name". With "on", it runs on that host, and with "not-on" on any other.
-// With "ha", its volumes fail over.
+// deployJournal deploys a "release" of the stack "name". With "on", it runs on that host. With "not-on", it runs on any
+// other host. With "ha", its volumes fail over.
 func deployJournal(r *play.Run, args story.Args) {
 	constraint, labels := "node.platform.os==linux", ""
 	if args.Has("on") {
