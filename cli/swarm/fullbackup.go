@@ -35,6 +35,7 @@ func saveFlags() flags.Set {
 		flags.Uint("keep-weekly", "Keep the last backup of this many weeks"),
 		flags.Uint("keep-monthly", "Keep the last backup of this many months"),
 		flags.Uint("keep-yearly", "Keep the last backup of this many years"),
+		flags.Bool("confirm-prune", "", "If the target is full, also prune the backups that are kept because a volume shrank or the cluster was restored"),
 		flags.Bool("verify", "", "Read all backups back, instead of a part"),
 		flags.Var("read-back-limit", "", "size", `Maximum that each backup reads back, such as 500m, 0 or "unlimited" (the default)`, parseReadBackLimit),
 		flags.Bool("take-over", "", "Take over the backups that another cluster has written to the target, and prune them, too"),
@@ -118,6 +119,7 @@ func saveAll(ctx context.Context, cli *command.CLI, in command.Input, result *co
 		Verify:        in.Bool("verify"),
 		Limit:         flags.Get[uint64](in.Set, "limit"),
 		TakeOver:      in.Bool("take-over"),
+		ConfirmPrune:  in.Bool("confirm-prune"),
 		ReadBackLimit: flags.Get[*int64](in.Set, "read-back-limit"),
 	}
 	if in.Changed("every") && r.Every == 0 {

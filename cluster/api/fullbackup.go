@@ -62,6 +62,9 @@ type FullBackupRequest struct {
 	Verify   bool      `json:",omitempty"` // Verify reads all new snapshots back.
 	Limit    uint64    `json:",omitempty"` // Limit is the maximum transfer rate of each node, in bytes per second.
 	TakeOver bool      `json:",omitempty"` // TakeOver allows a target that another cluster has written to.
+	// ConfirmPrune lets this backup free a full target by removing the backups that are kept as a precaution, and without
+	// having read the others back. It does not apply to scheduled backups.
+	ConfirmPrune bool `json:",omitempty"`
 	// ReadBackLimit is the maximum number of bytes that a backup reads back without Verify. A negative number means no
 	// limit. If it is nil, the limit of the last backup at the target applies.
 	ReadBackLimit *int64 `json:",omitempty"`
@@ -103,8 +106,8 @@ type FullBackupRun struct {
 	Request   FullBackupRequest
 	Since     time.Time
 	Scheduled bool `json:",omitempty"`
-	// HasExplicitKeep is true if the user has lowered the retention for this run. On a full target, it has no exceptions.
-	HasExplicitKeep bool `json:",omitempty"`
+	// ConfirmPrune is FullBackupRequest.ConfirmPrune. Request does not have it, because a schedule repeats Request.
+	ConfirmPrune bool `json:"HasExplicitKeep,omitempty"`
 }
 
 // FullBackupOutcome is the result of a FullBackupRun.

@@ -14,29 +14,40 @@ func (s *saver) policy() backuprules.Policy {
 	return backuprules.Policy{Keep: s.request.Keep, History: s.history, Now: s.Now(), TakeOver: s.request.TakeOver}
 }
 
+// whyHeld says why backups are kept in addition to the retention.
+const whyHeld = "because a volume has shrunk or the cluster was just restored"
+
 // makeRoom removes backups from a full target, and reports whether it has removed any. It applies the retention first.
-// If that removes nothing, a lowered --keep also removes the backups that are kept as a precaution.
+// If that removes nothing, --confirm-prune also removes the backups that are kept as a precaution.
 func (s *saver) makeRoom(ctx context.Context) bool {
 	policy := s.policy()
 	chosen := selectBackups(s.earlier, policy)
 	// After a failed removal, the target may be full only of data that no backup needs.
-	if len(chosen.remove) == 0 && s.hasExplicitKeep && s.outcome.PruneProblem == "" {
+	if len(chosen.remove) == 0 && s.outcome.PruneProblem == "" {
 		policy.IsStrict = true
 		chosen = selectBackups(s.earlier, policy)
 	}
 	if len(chosen.remove) == 0 {
 		return false
 	}
+	if policy.IsStrict && !s.confirmPrune {
+		s.needsConfirmation = fmt.Sprintf("backup %s, which is kept %s", strings.Join(chosen.remove, ", "), whyHeld)
+		return false
+	}
 	// No new backup replaces the removed ones yet, so the others must be intact.
 	isVerified := s.readBackAll(ctx)
-	if s.outcome.Damage != "" || !isVerified && !s.hasExplicitKeep {
+	if s.outcome.Damage != "" {
+		return false
+	}
+	if !isVerified && !s.confirmPrune {
+		s.needsConfirmation = "old backups even if the others cannot be read back completely"
 		return false
 	}
 	removed := s.remove(ctx, chosen.remove, chosen.kept)
 	s.earlier = slices.DeleteFunc(s.earlier, func(b Backup) bool { return slices.Contains(removed, b.ID) })
 	if policy.IsStrict && len(removed) > 0 {
-		s.removedEarly = append(s.removedEarly, fmt.Sprintf("the target was full, so --keep has removed backup %s, "+
-			"which was kept because a volume had shrunk or the cluster was restored", strings.Join(removed, ", ")))
+		s.removedEarly = append(s.removedEarly, fmt.Sprintf("the target was full, so --confirm-prune has removed backup %s, which was kept %s",
+			strings.Join(removed, ", "), whyHeld))
 	}
 	return len(removed) > 0
 }
@@ -44,8 +55,8 @@ func (s *saver) makeRoom(ctx context.Context) bool {
 // adviceForFullTarget says how to free the target.
 func (s *saver) adviceForFullTarget() string {
 	advice := "if the target is full, free space there, or repeat the backup with lower --keep flags"
-	if isHeld, _ := findHolds(ownedBy(s.history, s.earlier), s.Now()); len(isHeld) > 0 {
-		advice += ", which may also remove the last backup from before a volume shrank"
+	if s.needsConfirmation != "" {
+		advice += "; --confirm-prune removes " + s.needsConfirmation
 	}
 	if len(ownedBy(s.history, s.earlier)) < len(s.earlier) && !s.request.TakeOver {
 		return advice + "; --take-over also removes the backups of other histories"

@@ -27,11 +27,11 @@ func (l leader) backUp(ctx context.Context, targetID, runID string) error {
 		return nil
 	}
 	s := &saver{
-		leader:          l,
-		activity:        activityOf(l.Control, runID),
-		request:         t.Run.Request,
-		every:           cmp.Or(t.Run.Request.Every, t.Plan.Every),
-		hasExplicitKeep: t.Run.HasExplicitKeep,
+		leader:       l,
+		activity:     activityOf(l.Control, runID),
+		request:      t.Run.Request,
+		every:        cmp.Or(t.Run.Request.Every, t.Plan.Every),
+		confirmPrune: t.Run.ConfirmPrune,
 	}
 	s.outcome.RunID = runID
 	if err := s.run(ctx, t.Repository); err != nil {
@@ -62,10 +62,10 @@ type saver struct {
 	*activity
 	request api.FullBackupRequest
 	// every is the interval of the target's schedule, or 0.
-	every           time.Duration
-	hasExplicitKeep bool
-	archive         Archive
-	history         backuprules.History
+	every        time.Duration
+	confirmPrune bool
+	archive      Archive
+	history      backuprules.History
 	// earlier has the backups from before this one, of all histories, and damaged the IDs of those that cannot be read.
 	earlier []Backup
 	damaged []string
@@ -77,8 +77,10 @@ type saver struct {
 	isFull bool
 	// removedEarly has warnings about backups that were removed for that reason.
 	removedEarly []string
-	saved        *Backup
-	outcome      api.FullBackupOutcome
+	// needsConfirmation says what --confirm-prune would have removed.
+	needsConfirmation string
+	saved             *Backup
+	outcome           api.FullBackupOutcome
 }
 
 func (s *saver) report(target string) {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/shoal-cluster/shoal/cluster/api"
+	"github.com/shoal-cluster/shoal/cluster/lib/secret"
 	"github.com/shoal-cluster/shoal/internal/test/controltest"
 )
 
@@ -27,9 +28,12 @@ type listArchive struct {
 func (*listArchive) MomentIDs(context.Context) ([]string, error)             { return nil, nil }
 func (*listArchive) RemoveMoments(context.Context, []string) (uint64, error) { return 0, nil }
 
-func (*listArchive) ID() string            { return "" }
-func (*listArchive) Close() error          { return nil }
-func (*listArchive) Plan() *api.BackupPlan { return &api.BackupPlan{} }
+func (*listArchive) ID() string   { return "" }
+func (*listArchive) Close() error { return nil }
+
+func (*listArchive) Plan() *api.BackupPlan {
+	return &api.BackupPlan{Target: api.BackupTarget{URL: "/mnt/backups"}}
+}
 
 func (a *listArchive) List(context.Context) ([]Backup, []string, error) {
 	return slices.Clone(a.all), nil, nil
@@ -71,11 +75,18 @@ func newSaver(t *testing.T, room int) (*saver, *listArchive) {
 	return s, a
 }
 
-func TestOnlyAnExplicitKeepOnAFullTargetRemovesAHeldBackup(t *testing.T) {
+func (a *listArchive) ids() (ids []string) {
+	for _, b := range a.all {
+		ids = append(ids, b.ID)
+	}
+	return ids
+}
+
+func TestOnlyAConfirmationOnAFullTargetRemovesAHeldBackup(t *testing.T) {
 	for _, c := range []struct {
-		room       int
-		isExplicit bool
-		want       []string
+		room         int
+		confirmPrune bool
+		want         []string
 	}{
 		{3, true, []string{"large", "new"}},
 		{2, false, []string{"large", "small"}},
@@ -83,32 +94,64 @@ func TestOnlyAnExplicitKeepOnAFullTargetRemovesAHeldBackup(t *testing.T) {
 		{1, true, []string{"small"}},
 	} {
 		s, a := newSaver(t, c.room)
-		s.hasExplicitKeep = c.isExplicit
+		s.confirmPrune = c.confirmPrune
 		err := s.run(t.Context(), "")
-		var got []string
-		for _, b := range a.all {
-			got = append(got, b.ID)
-		}
-		if diff := cmp.Diff(c.want, got); diff != "" || (err == nil) != slices.Contains(c.want, "new") {
+		if diff := cmp.Diff(c.want, a.ids()); diff != "" || (err == nil) != slices.Contains(c.want, "new") {
 			t.Errorf("%+v: error %v, backups (-want +got):\n%s", c, err, diff)
 		}
 	}
 }
 
-func TestRepeatedKeepFlagsAreNotLowered(t *testing.T) {
-	for _, c := range []struct {
-		keep, before api.Retention
-		want         bool
-	}{
-		{api.Retention{Last: 1}, api.DefaultRetention(), true},
-		{api.Retention{Daily: 1}, api.Retention{Last: 1}, true},
-		{api.Retention{Last: 2}, api.Retention{Last: 2}, false},
-		{api.Retention{Last: 3}, api.Retention{Last: 2}, false},
-		{api.Retention{Last: 1}, api.Retention{}, false},
-	} {
-		if got := isLowered(c.keep, c.before); got != c.want {
-			t.Errorf("isLowered(%v, %v) = %t, want %t", c.keep, c.before, got, c.want)
-		}
+func TestFullTargetThatCannotBeReadBackNeedsAConfirmation(t *testing.T) {
+	s, a := newSaver(t, 2)
+	a.all[1].Data = a.all[0].Data // Nothing has shrunk.
+	a.readErr = errors.New("download cap exceeded")
+	err := s.run(t.Context(), "")
+	if err == nil || !strings.Contains(err.Error(), "--confirm-prune removes old backups") || len(a.all) != 2 {
+		t.Fatalf("without the flag: error %v, backups %v", err, a.ids())
+	}
+	s = &saver{leader: s.leader, activity: &activity{opened: a}, request: s.request, confirmPrune: true}
+	if err := s.run(t.Context(), ""); err != nil || !slices.Equal(a.ids(), []string{"new"}) {
+		t.Errorf("with the flag: error %v, backups %v", err, a.ids())
+	}
+}
+
+// saveAll requests a backup as a client does, runs it, and returns the target's record.
+func saveAll(t *testing.T, l leader, a *listArchive, r api.FullBackupRequest) *api.FullBackupTarget {
+	t.Helper()
+	r.Target = a.Plan().Target
+	r.Passphrase = secret.New("correct horse")
+	open := func(context.Context, OpenOptions) (Archive, error) { return a, nil }
+	started, err := Save(t.Context(), l.Control, open, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := l.backUp(t.Context(), targetAt(l.View(), r.Target).ID, started.ID); err != nil {
+		t.Fatal(err)
+	}
+	return targetAt(l.View(), r.Target)
+}
+
+func TestLowerKeepFlagsAreNoConfirmation(t *testing.T) {
+	s, a := newSaver(t, 3)
+	saveAll(t, s.leader, a, api.FullBackupRequest{Keep: api.Retention{Daily: 1}})
+	a.room = 2
+	a.all[1].Data = []Data{{Name: "queue"}}
+	a.all[1].ID = "small"
+	o := saveAll(t, s.leader, a, api.FullBackupRequest{Keep: api.Retention{Last: 1}}).Outcome
+	if !slices.Equal(a.ids(), []string{"large", "small"}) || !strings.Contains(o.Error, "--confirm-prune removes backup large,") {
+		t.Errorf("the backups are %v, and the outcome is %+v", a.ids(), o)
+	}
+}
+
+func TestScheduleDoesNotRepeatAConfirmation(t *testing.T) {
+	s, a := newSaver(t, 2)
+	target := saveAll(t, s.leader, a, api.FullBackupRequest{Keep: api.Retention{Last: 1}, Every: time.Hour, ConfirmPrune: true})
+	if !slices.Equal(a.ids(), []string{"new"}) {
+		t.Errorf("the backups are %v, and the outcome is %+v", a.ids(), target.Outcome)
+	}
+	if target.Plan.Every != time.Hour || target.Plan.ConfirmPrune {
+		t.Errorf("the schedule is %+v", target.Plan)
 	}
 }
 

@@ -22,12 +22,12 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 	if err := cmp.Or(validateSave(r), checkContinuous(v, r), checkFree(v, r)); err != nil {
 		return started, err
 	}
-	hasExplicitKeep := false
+	// The confirmation belongs to this run. In the request, it would become a part of the schedule.
+	confirmPrune := r.ConfirmPrune
+	r.ConfirmPrune = false
 	if known := targetAt(v, r.Target); known != nil {
 		r.Target.SSHHostKey = cmp.Or(r.Target.SSHHostKey, known.Plan.Target.SSHHostKey)
 		r.Keep = cmp.Or(r.Keep, known.Plan.Keep)
-		// A script passes the same flags every time, so only lower numbers are a decision to give up backups.
-		hasExplicitKeep = isLowered(r.Keep, known.Plan.Keep)
 		r.ReadBackLimit = cmp.Or(r.ReadBackLimit, known.Plan.ReadBackLimit)
 		r.Continuous = cmp.Or(r.Continuous, known.Plan.Continuous)
 		r.KeepContinuous = cmp.Or(r.KeepContinuous, known.Plan.KeepContinuous)
@@ -55,16 +55,10 @@ func Save(ctx context.Context, c *control.Control, open Opener, r api.FullBackup
 			t.Plan.Target = withoutCredentials(r.Target)
 			t = api.Clone(cmp.Or(targetAt(&tx.View, r.Target), t))
 			t.Repository = repository
-			t.Run = &api.FullBackupRun{ID: started.ID, Request: r, Since: c.Now().UTC(), HasExplicitKeep: hasExplicitKeep}
+			t.Run = &api.FullBackupRun{ID: started.ID, Request: r, Since: c.Now().UTC(), ConfirmPrune: confirmPrune}
 			return errors.Join(tx.Put(t), forgetOldTargets(tx))
 		})
 	})
-}
-
-// isLowered reports whether any number of a retention is lower than before.
-func isLowered(keep, before api.Retention) bool {
-	return keep.Last < before.Last || keep.Hourly < before.Hourly || keep.Daily < before.Daily ||
-		keep.Weekly < before.Weekly || keep.Monthly < before.Monthly || keep.Yearly < before.Yearly
 }
 
 func validateSave(r api.FullBackupRequest) error {
