@@ -187,6 +187,9 @@ type Direction struct {
 	Size Size // the result of the packet size test on the tunnel's port
 }
 
+// OpenButSilent is the Probe.Error of a TCP port that accepts a connection, but does not complete the check in time.
+const OpenButSilent = "the port is open, but the daemon did not answer in time"
+
 // Probe is the result of checking one port.
 type Probe struct {
 	Tried bool

@@ -214,6 +214,9 @@ func (f *findings) peer(self string, conflict bool, p Peer) {
 }
 
 func (f *findings) probe(way, what string, p Probe, todo string) {
+	if p.Error == OpenButSilent {
+		todo = "check the load of both hosts, and run this check again; if both are idle, the network may drop large packets, so check its MTU"
+	}
 	if p.Tried && p.Error != "" {
 		f.fail(CheckReach, way, what+": "+oneLine(p.Error), todo)
 	}

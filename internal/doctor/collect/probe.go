@@ -127,7 +127,7 @@ func (e *Prober) answer(r *http.Request, q probeRequest) (probeReply, error) {
 	dial.Go(func() {
 		defer close(dialled)
 		if err := e.node.tryTCP(ctx, peer); err != nil {
-			out.Back = reason(err)
+			out.Back = peerProblem(err)
 		}
 	})
 	if probes, err := netkit.OpenProbes(ctx); err == nil {
@@ -279,7 +279,7 @@ func (n *Node) probePeer(ctx context.Context, probes *netkit.Probes, p api.Peer,
 	}
 	e, rtt, err := n.exchange(ctx, probes, id, p.NodeID, out.Addr, udp)
 	if err != nil {
-		out.Outbound.TCP.Error = reason(err)
+		out.Outbound.TCP.Error = peerProblem(err)
 		out.Outbound.TCP.Code = api.ReasonOf(err).Code
 		return out
 	}
@@ -365,6 +365,17 @@ func (n *Node) exchange(
 		err = fmt.Errorf("the node accepts connections, but does not answer: %w", err)
 	}
 	return e, rtt, err
+}
+
+// peerProblem is like reason, but distinguishes a blocked port from a node that has accepted the connection.
+func peerProblem(err error) string {
+	op, isNetworkError := errors.AsType[*net.OpError](err)
+	isConnected := !isNetworkError || op.Op != "dial"
+	late, hasTimeout := errors.AsType[net.Error](err)
+	if isConnected && hasTimeout && late.Timeout() {
+		return doctor.OpenButSilent
+	}
+	return reason(err)
 }
 
 // reason returns a short description of why a node could not be reached. It leaves out the address and the
