@@ -75,6 +75,7 @@ func TestHealthy(t *testing.T) {
 }
 
 func TestFindings(t *testing.T) {
+	slow := Probe{Tried: true, Error: "no answer", IsOpen: true}
 	for name, tt := range map[string]struct {
 		spoil func(f *Facts)
 		check string
@@ -206,8 +207,8 @@ func TestFindings(t *testing.T) {
 		}, CheckReach, Fail, "n1: this node cannot reach any of the other 2 nodes"},
 		"peer gossips":   {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "x" }, CheckReach, OK, "UDP works both ways"},
 		"locked, maybe":  {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = "connection refused" }, CheckReach, Fail, `"shoal swarm unlock" on that manager`},
-		"slow peer":      {func(f *Facts) { f.Member.Peers[0].Outbound.TCP.Error = OpenButSilent }, CheckReach, Fail, "check the load of both hosts"},
-		"slow way back":  {func(f *Facts) { f.Member.Peers[0].Inbound.TCP.Error = OpenButSilent }, CheckReach, Fail, "check the load of both hosts"},
+		"slow peer":      {func(f *Facts) { f.Member.Peers[0].Outbound.TCP = slow }, CheckReach, Fail, "check the load"},
+		"slow way back":  {func(f *Facts) { f.Member.Peers[0].Inbound.TCP = slow }, CheckReach, Fail, "check the load"},
 		"TCP back":       {func(f *Facts) { f.Member.Peers[1].Inbound.TCP.Error = "refused" }, CheckReach, Fail, "n3 -> n1: TCP port: refused"},
 		"gossip there":   {func(f *Facts) { f.Member.Peers[0].Outbound.UDP = silent }, CheckReach, Fail, "n1 -> n2: UDP 10.0.0.2:2377 (gossip): no packet arrives"},
 		"gossip back":    {func(f *Facts) { f.Member.Peers[0].Inbound.UDP = silent }, CheckReach, Fail, "n2 -> n1: UDP port of gossip"},

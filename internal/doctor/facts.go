@@ -187,14 +187,13 @@ type Direction struct {
 	Size Size // the result of the packet size test on the tunnel's port
 }
 
-// OpenButSilent is the Probe.Error of a TCP port that accepts a connection, but does not complete the check in time.
-const OpenButSilent = "the port is open, but the daemon did not answer in time"
-
 // Probe is the result of checking one port.
 type Probe struct {
 	Tried bool
 	Error string         // empty if the port check succeeded
 	Code  api.ReasonCode `json:",omitempty"` // the code of Error, if it has one
+	// IsOpen is true if Error came after a TCP port had accepted the connection, so no firewall blocks the port.
+	IsOpen bool `json:",omitempty"`
 }
 
 // Raft is the state of raft on this manager.

@@ -213,11 +213,15 @@ func (f *findings) peer(self string, conflict bool, p Peer) {
 	}
 }
 
+// adviceForOpenPort is for a node that accepts a connection, but does not complete a check.
+const adviceForOpenPort = "check the load and the daemon's log on both hosts, and run this check again; " +
+	"if both are healthy, the network may drop large packets, so check its MTU"
+
 func (f *findings) probe(way, what string, p Probe, todo string) {
-	if p.Error == OpenButSilent {
-		todo = "check the load of both hosts, and run this check again; if both are idle, the network may drop large packets, so check its MTU"
-	}
-	if p.Tried && p.Error != "" {
+	switch {
+	case p.IsOpen:
+		f.fail(CheckReach, way, what+" is open, but the check failed: "+oneLine(p.Error), adviceForOpenPort)
+	case p.Tried && p.Error != "":
 		f.fail(CheckReach, way, what+": "+oneLine(p.Error), todo)
 	}
 }

@@ -37,6 +37,8 @@ type Outer struct {
 	Addr  string         // host:port
 	Error string         // "" if the relay node answered
 	Code  api.ReasonCode `json:",omitempty"` // the code of Error, if it has one
+	// IsOpen is set if Error came after the port had accepted the connection.
+	IsOpen bool `json:",omitempty"`
 	// Foreign is set if the server that answered is not a node of this cluster. OutOfDate is set if the
 	// relay's certificate is not valid according to this node's clock.
 	Foreign, OutOfDate bool
@@ -295,6 +297,9 @@ func (f *findings) cutOff(self string, u *Underlay) {
 			"a captive portal, a proxy, or another host that now has this IP address", none, o.Name, o.Addr),
 			"open any web page from this network and log in if prompted, or configure the network's firewall to pass TCP traffic "+
 				"to that address unchanged")
+	case some(func(o Outer) bool { return o.IsOpen }):
+		f.fail(CheckPaths, self, fmt.Sprintf("%s; the port of %s at %s is open, but the check failed: %s", none, o.Name, o.Addr, oneLine(o.Error)),
+			adviceForOpenPort)
 	case some(func(Outer) bool { return true }):
 		f.fail(
 			CheckPaths,

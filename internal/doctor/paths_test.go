@@ -140,6 +140,11 @@ func TestPaths(t *testing.T) {
 			[]string{"fail n1: this node reaches no other node, and a server other than n2 answers at 192.0.2.2:2377: a captive portal"},
 			"log in",
 		},
+		"slow manager": {
+			cutOff(Outer{Error: "no answer"}, Outer{Error: "no answer", IsOpen: true}),
+			[]string{"fail n1: this node reaches no other node; the port of n2 at 192.0.2.2:2377 is open"},
+			"check the load",
+		},
 		"clock in 1970": {cutOff(Outer{Error: "not valid yet", OutOfDate: true}), []string{"fail n1: this node reaches no other node: according to this node's clock"}, "set the clock"},
 		"clock behind":  {cutOff(Outer{Skew: 3 * time.Hour}), []string{"fail n1: this node reaches no other node, and this node's clock differs from the clock of n2 by 3 hours"}, "set the clock"},
 		"only outside":  {cutOff(Outer{}), []string{"fail n1: this node reaches no other node, although n2 answers"}, `"shoal doctor" on n2`},

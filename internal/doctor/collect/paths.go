@@ -77,7 +77,8 @@ func (n *Node) tryOutside(ctx context.Context, s *api.NodeState, peers []api.Und
 			o := &out[i]
 			e, rtt, err := n.exchange(ctx, nil, netkit.NewProbeID(), ids[i], o.Addr, nil)
 			if err != nil {
-				o.Error, o.Code = reason(err), api.ReasonOf(err).Code
+				failed := failedTCP(err)
+				o.Error, o.Code, o.IsOpen = failed.Error, failed.Code, failed.IsOpen
 				o.Foreign, o.OutOfDate = handshakeFailure(err)
 				return
 			}

@@ -68,6 +68,8 @@ type probeReply struct {
 	Wire     bool   // a probe arrived at WireGuard's port
 	Back     string // why the answering node could not connect to the requesting node; "" if it could
 
+	BackIsOpen bool `json:",omitempty"` // the error in Back came after the port had accepted the connection
+
 	// MTU is the size of the largest probes that the answering node sent, which is the smaller of the two
 	// nodes' tunnel packet sizes. Largest is the size of the largest probe that it received.
 	MTU     int `json:",omitempty"`
@@ -127,7 +129,8 @@ func (e *Prober) answer(r *http.Request, q probeRequest) (probeReply, error) {
 	dial.Go(func() {
 		defer close(dialled)
 		if err := e.node.tryTCP(ctx, peer); err != nil {
-			out.Back = peerProblem(err)
+			back := failedTCP(err)
+			out.Back, out.BackIsOpen = back.Error, back.IsOpen
 		}
 	})
 	if probes, err := netkit.OpenProbes(ctx); err == nil {
@@ -279,11 +282,10 @@ func (n *Node) probePeer(ctx context.Context, probes *netkit.Probes, p api.Peer,
 	}
 	e, rtt, err := n.exchange(ctx, probes, id, p.NodeID, out.Addr, udp)
 	if err != nil {
-		out.Outbound.TCP.Error = peerProblem(err)
-		out.Outbound.TCP.Code = api.ReasonOf(err).Code
+		out.Outbound.TCP = failedTCP(err)
 		return out
 	}
-	out.Inbound.TCP = doctor.Probe{Tried: true, Error: e.Back}
+	out.Inbound.TCP = doctor.Probe{Tried: true, Error: e.Back, IsOpen: e.BackIsOpen}
 	out.Skew = rtt.skew(e)
 	out.Within = max(time.Microsecond, (rtt.took-e.Answered.Sub(e.Received))/2)
 	out.Leader, out.Applied, out.Session, out.Conflict = e.Leader, e.Applied, e.Session, e.Conflict
@@ -367,15 +369,11 @@ func (n *Node) exchange(
 	return e, rtt, err
 }
 
-// peerProblem is like reason, but distinguishes a blocked port from a node that has accepted the connection.
-func peerProblem(err error) string {
+// failedTCP returns the result of a check of another node's TCP port that has failed.
+func failedTCP(err error) doctor.Probe {
 	op, isNetworkError := errors.AsType[*net.OpError](err)
-	isConnected := !isNetworkError || op.Op != "dial"
-	late, hasTimeout := errors.AsType[net.Error](err)
-	if isConnected && hasTimeout && late.Timeout() {
-		return doctor.OpenButSilent
-	}
-	return reason(err)
+	isOpen := !isNetworkError || op.Op != "dial"
+	return doctor.Probe{Tried: true, Error: reason(err), Code: api.ReasonOf(err).Code, IsOpen: isOpen}
 }
 
 // reason returns a short description of why a node could not be reached. It leaves out the address and the

@@ -18,15 +18,17 @@ func TestSlowHandshakeIsNoBlockedPort(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	for want, timeout := range map[string]time.Duration{doctor.OpenButSilent: time.Second, "no answer": 0} {
+	// Without any time, the client gives up before it has connected, as it does at a blocked port.
+	for isOpen, timeout := range map[bool]time.Duration{true: time.Second, false: 0} {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		_, _, err := cluster.Dialer{}.DialJoin(ctx, silent.Addr().String(), ca.Token{})
 		cancel()
 		if err == nil {
 			t.Fatal("the handshake has succeeded")
 		}
-		if got := peerProblem(err); got != want {
-			t.Errorf("%v: %q, want %q", err, got, want)
+		want := doctor.Probe{Tried: true, Error: "no answer", IsOpen: isOpen}
+		if got := failedTCP(err); got != want {
+			t.Errorf("%v: %+v, want %+v", err, got, want)
 		}
 	}
 }
