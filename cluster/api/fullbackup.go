@@ -62,8 +62,8 @@ type FullBackupRequest struct {
 	Verify   bool      `json:",omitempty"` // Verify reads all new snapshots back.
 	Limit    uint64    `json:",omitempty"` // Limit is the maximum transfer rate of each node, in bytes per second.
 	TakeOver bool      `json:",omitempty"` // TakeOver allows a target that another cluster has written to.
-	// ConfirmPrune lets this backup free a full target by removing the backups that are kept as a precaution, and without
-	// having read the others back. It does not apply to scheduled backups.
+	// ConfirmPrune lets this backup remove the backups that are kept as a precaution, if the target is full. A schedule
+	// does not repeat it.
 	ConfirmPrune bool `json:",omitempty"`
 	// ReadBackLimit is the maximum number of bytes that a backup reads back without Verify. A negative number means no
 	// limit. If it is nil, the limit of the last backup at the target applies.

@@ -31,16 +31,15 @@ func (s *saver) makeRoom(ctx context.Context) bool {
 		return false
 	}
 	if policy.IsStrict && !s.confirmPrune {
-		s.needsConfirmation = fmt.Sprintf("backup %s, which is kept %s", strings.Join(chosen.remove, ", "), whyHeld)
+		s.whyNoRoom = "--confirm-prune also removes the backups that are kept " + whyHeld
 		return false
 	}
 	// No new backup replaces the removed ones yet, so the others must be intact.
-	isVerified := s.readBackAll(ctx)
-	if s.outcome.Damage != "" {
+	if !s.readBackAll(ctx) {
+		s.whyNoRoom = "old backups are removed only after all were read back: add --verify, which ignores --read-back-limit"
 		return false
 	}
-	if !isVerified && !s.confirmPrune {
-		s.needsConfirmation = "old backups even if the others cannot be read back completely"
+	if s.outcome.Damage != "" {
 		return false
 	}
 	removed := s.remove(ctx, chosen.remove, chosen.kept)
@@ -55,8 +54,8 @@ func (s *saver) makeRoom(ctx context.Context) bool {
 // adviceForFullTarget says how to free the target.
 func (s *saver) adviceForFullTarget() string {
 	advice := "if the target is full, free space there, or repeat the backup with lower --keep flags"
-	if s.needsConfirmation != "" {
-		advice += "; --confirm-prune removes " + s.needsConfirmation
+	if s.whyNoRoom != "" {
+		advice += "; " + s.whyNoRoom
 	}
 	if len(ownedBy(s.history, s.earlier)) < len(s.earlier) && !s.request.TakeOver {
 		return advice + "; --take-over also removes the backups of other histories"

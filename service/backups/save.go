@@ -77,10 +77,10 @@ type saver struct {
 	isFull bool
 	// removedEarly has warnings about backups that were removed for that reason.
 	removedEarly []string
-	// needsConfirmation says what --confirm-prune would have removed.
-	needsConfirmation string
-	saved             *Backup
-	outcome           api.FullBackupOutcome
+	// whyNoRoom names the flag that would have let makeRoom remove more.
+	whyNoRoom string
+	saved     *Backup
+	outcome   api.FullBackupOutcome
 }
 
 func (s *saver) report(target string) {

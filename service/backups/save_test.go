@@ -22,6 +22,7 @@ type listArchive struct {
 	all     []Backup
 	room    int
 	readErr error
+	damage  error
 	limits  []int64
 }
 
@@ -50,7 +51,7 @@ func (a *listArchive) Save(_ context.Context, b Backup, _ io.WriterTo) (Backup, 
 
 func (a *listArchive) ReadBack(_ context.Context, r ReadBackRequest, _ func(uint64)) (ReadBackResult, error) {
 	a.limits = append(a.limits, r.MaxBytes)
-	return ReadBackResult{}, a.readErr
+	return ReadBackResult{Damage: a.damage}, a.readErr
 }
 
 func (a *listArchive) Prune(_ context.Context, remove []string, _ []Backup) (uint64, error) {
@@ -102,17 +103,31 @@ func TestOnlyAConfirmationOnAFullTargetRemovesAHeldBackup(t *testing.T) {
 	}
 }
 
-func TestFullTargetThatCannotBeReadBackNeedsAConfirmation(t *testing.T) {
+func TestFullTargetLosesNoBackupBeforeAllAreKnownToBeIntact(t *testing.T) {
+	for name, spoil := range map[string]func(*saver, *listArchive){
+		"refused download": func(_ *saver, a *listArchive) { a.readErr = errors.New("download cap exceeded") },
+		"damage":           func(_ *saver, a *listArchive) { a.damage = errors.New("wrong checksum") },
+		"read-back limit":  func(s *saver, _ *listArchive) { s.request.ReadBackLimit = new(int64(0)) },
+	} {
+		s, a := newSaver(t, 2)
+		s.confirmPrune = true
+		spoil(s, a)
+		if err := s.run(t.Context(), ""); err == nil || !slices.Equal(a.ids(), []string{"large", "small"}) {
+			t.Errorf("%s: error %v, backups %v", name, err, a.ids())
+		}
+	}
+}
+
+func TestVerifyFreesAFullTargetWithAReadBackLimit(t *testing.T) {
 	s, a := newSaver(t, 2)
 	a.all[1].Data = a.all[0].Data // Nothing has shrunk.
-	a.readErr = errors.New("download cap exceeded")
-	err := s.run(t.Context(), "")
-	if err == nil || !strings.Contains(err.Error(), "--confirm-prune removes old backups") || len(a.all) != 2 {
-		t.Fatalf("without the flag: error %v, backups %v", err, a.ids())
+	r := api.FullBackupRequest{Keep: api.Retention{Last: 1}, ReadBackLimit: new(int64(0))}
+	if o := saveAll(t, s.leader, a, r).Outcome; !strings.Contains(o.Error, "add --verify") {
+		t.Errorf("without the flag, the outcome is %+v", o)
 	}
-	s = &saver{leader: s.leader, activity: &activity{opened: a}, request: s.request, confirmPrune: true}
-	if err := s.run(t.Context(), ""); err != nil || !slices.Equal(a.ids(), []string{"new"}) {
-		t.Errorf("with the flag: error %v, backups %v", err, a.ids())
+	r.Verify = true
+	if o := saveAll(t, s.leader, a, r).Outcome; !slices.Equal(a.ids(), []string{"new"}) {
+		t.Errorf("with the flag, the backups are %v, and the outcome is %+v", a.ids(), o)
 	}
 }
 
@@ -139,7 +154,7 @@ func TestLowerKeepFlagsAreNoConfirmation(t *testing.T) {
 	a.all[1].Data = []Data{{Name: "queue"}}
 	a.all[1].ID = "small"
 	o := saveAll(t, s.leader, a, api.FullBackupRequest{Keep: api.Retention{Last: 1}}).Outcome
-	if !slices.Equal(a.ids(), []string{"large", "small"}) || !strings.Contains(o.Error, "--confirm-prune removes backup large,") {
+	if !slices.Equal(a.ids(), []string{"large", "small"}) || !strings.Contains(o.Error, "--confirm-prune also removes") {
 		t.Errorf("the backups are %v, and the outcome is %+v", a.ids(), o)
 	}
 }
@@ -147,7 +162,8 @@ func TestLowerKeepFlagsAreNoConfirmation(t *testing.T) {
 func TestScheduleDoesNotRepeatAConfirmation(t *testing.T) {
 	s, a := newSaver(t, 2)
 	target := saveAll(t, s.leader, a, api.FullBackupRequest{Keep: api.Retention{Last: 1}, Every: time.Hour, ConfirmPrune: true})
-	if !slices.Equal(a.ids(), []string{"new"}) {
+	warnings := strings.Join(target.Outcome.Warnings, "\n")
+	if !slices.Equal(a.ids(), []string{"new"}) || !strings.Contains(warnings, "--confirm-prune has removed backup large,") {
 		t.Errorf("the backups are %v, and the outcome is %+v", a.ids(), target.Outcome)
 	}
 	if target.Plan.Every != time.Hour || target.Plan.ConfirmPrune {
