@@ -3,7 +3,7 @@
 # No server needs these files, and each host imports the whole file system.
 rm -rf "$root"/usr/share/perl* "$root"/usr/lib/*/perl* "$root"/usr/lib/systemd "$root"/usr/lib/galera \
 	"$root"/usr/share/javascript "$root"/usr/bin/promtool "$root"/usr/bin/aria_* "$root"/usr/bin/myisam*
-find "$root/usr/bin" -name 'mariadb-*' ! -name mariadb-install-db -delete
+find "$root/usr/bin" -name 'mariadb-*' ! -name mariadb-install-db ! -name mariadb-admin -delete
 
 cat >"$root/etc/passwd" <<EOF
 root:x:0:0:root:/root:/bin/sh
