@@ -28,6 +28,10 @@ const (
 	// freezeTimeout limits how long to wait for processes that are inside a system call, such as a long fsync.
 	freezeTimeout = 10 * time.Second
 	freezePoll    = time.Millisecond
+	// A cgroup v1 that is not frozen after firstThaw is thawed for a moment, and again after twice the time, until lastThaw.
+	// The rest of freezeTimeout is undisturbed, because a thawed process may begin another long system call.
+	firstThaw = 100 * time.Millisecond
+	lastThaw  = 2 * time.Second
 )
 
 // freezer describes the control file that freezes a cgroup, and the values to write to the file to freeze and
@@ -37,6 +41,7 @@ type freezer struct {
 	// state is the path of a cgroup status file. frozen is the line that appears in that file once all
 	// processes are frozen.
 	state, frozen string
+	isV1          bool
 }
 
 // freezerOf returns the cgroup freezer of a container. The name of the container's cgroup contains the
@@ -58,10 +63,10 @@ func freezerOf(c task.VolumeUser) (f freezer, err error) {
 		switch {
 		case fields[1] == "freezer":
 			file := filepath.Join(cgroupRoot, "freezer", group, "freezer.state")
-			return freezer{file, "FROZEN", "THAWED", file, "FROZEN"}, nil
+			return freezer{file, "FROZEN", "THAWED", file, "FROZEN", true}, nil
 		case fields[1] == "":
 			dir := filepath.Join(cgroupRoot, group)
-			f = freezer{filepath.Join(dir, "cgroup.freeze"), "1", "0", filepath.Join(dir, "cgroup.events"), "frozen 1"}
+			f = freezer{filepath.Join(dir, "cgroup.freeze"), "1", "0", filepath.Join(dir, "cgroup.events"), "frozen 1", false}
 		}
 	}
 	if !exists(f.file) {
@@ -89,6 +94,32 @@ func (f freezer) set(value string) error {
 		return err
 	}
 	return nil
+}
+
+// await freezes the cgroup, and waits until none of its processes runs.
+func (f freezer) await(ctx context.Context) error {
+	began := time.Now()
+	nextThaw := firstThaw
+	for {
+		// With cgroup v1, the freeze request must be repeated to catch processes that were just starting.
+		if err := f.set(f.on); err != nil {
+			return fmt.Errorf("pause a container: %w", err)
+		}
+		if f.isFrozen() {
+			return nil
+		}
+		wait := freezePoll
+		// A thread in execve waits for the other threads of its process to exit, and with cgroup v1, frozen threads cannot
+		// exit. The start of every health check can cause that deadlock.
+		if f.isV1 && nextThaw <= lastThaw && time.Since(began) >= nextThaw {
+			_ = f.set(f.off) // The next request reports errors.
+			wait = nextThaw / 10
+			nextThaw *= 2
+		}
+		if !notify.Sleep(ctx, wait) {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // isRemovedCgroup reports whether err means that a container has exited, before or after a file of its cgroup was opened.
@@ -148,16 +179,9 @@ func freeze(ctx context.Context, containers []task.VolumeUser, limit pauseLimit)
 		_ = f.set(f.on) // The containers stop in parallel. The next loop reports errors.
 	}
 	for _, f := range all {
-		// With cgroup v1, the freeze request must be repeated to catch processes that were just starting.
-		for err = f.set(f.on); err == nil && !f.isFrozen(); err = f.set(f.on) {
-			if !notify.Sleep(ctx, freezePoll) {
-				thaw()
-				return nil, began, context.Cause(ctx)
-			}
-		}
-		if err != nil {
+		if err := f.await(ctx); err != nil {
 			thaw()
-			return nil, began, fmt.Errorf("pause a container: %w", err)
+			return nil, began, err
 		}
 	}
 	return thaw, began, nil

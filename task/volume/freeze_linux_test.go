@@ -100,3 +100,32 @@ func TestKilledInPause(t *testing.T) {
 		}
 	})
 }
+
+// TestPauseDuringExec pauses a process with several threads that keeps starting a program, as runc does for each health check.
+func TestPauseDuringExec(t *testing.T) {
+	const variable = "SHOAL_TEST_EXEC"
+	if os.Getenv(variable) != "" {
+		must(t, syscall.Exec(os.Args[0], os.Args, os.Environ()))
+	}
+	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {
+		process := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+		process.Env = append(os.Environ(), variable+"=1")
+		must(t, process.Start())
+		defer func() {
+			must(t, process.Process.Kill())
+			_ = process.Wait()
+		}()
+		must(t, os.WriteFile(filepath.Join(filepath.Dir(f.file), "cgroup.procs"), []byte(strconv.Itoa(process.Process.Pid)), 0))
+		// A few of these pauses begin during the system call.
+		for i := range 300 {
+			ctx, cancel := context.WithTimeout(t.Context(), freezeTimeout)
+			err := f.await(ctx)
+			cancel()
+			must(t, f.set(f.off))
+			if err != nil {
+				t.Fatalf("pause %d: %v", i, err)
+			}
+			time.Sleep(2 * time.Millisecond)
+		}
+	})
+}
