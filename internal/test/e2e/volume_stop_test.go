@@ -72,9 +72,9 @@ func TestOrderlyStops(t *testing.T) {
 		},
 		start: shutdown.start,
 	}
+	// Parallel subtests would queue behind all other tests, and then wait on an idle machine.
 	for name, stop := range map[string]orderlyStop{"engine": engine, "shutdown": shutdown, "slow neighbor": slowNeighbor} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			bed := swarmOf(t, 1, 2)
 			c := &stoppedCluster{manager: bed.Host(0), home: bed.Host(1), spare: bed.Host(2), shared: t.TempDir()}
 			c.deploy(t)
