@@ -365,7 +365,7 @@ package: ## the same for Linux only: .deb, .rpm and .tar.gz (ARCHS="amd64 arm64 
 
 # Optimization and debug information would only cost time here.
 cross: ## vet the code for 32-bit Linux, macOS and Windows, and link the clients for macOS and Windows
-	SHOAL_CROSS=1 $(GOTEST) -count=1 -run '^TestPlatforms$$' ./internal/test/source
+	SHOAL_CROSS=1 $(GOTEST) -count=1 -timeout 60m -run '^TestPlatforms$$' ./internal/test/source
 	GOOS=darwin GOARCH=arm64 $(CROSS_BUILD)
 	GOOS=windows GOARCH=amd64 $(CROSS_BUILD)
 

@@ -214,8 +214,8 @@ func (f *findings) peer(self string, conflict bool, p Peer) {
 }
 
 // adviceForOpenPort is for a node that accepts a connection, but does not complete a check.
-const adviceForOpenPort = "check the load and the daemon's log on both hosts, and run this check again; " +
-	"if both are healthy, the network may drop large packets, so check its MTU"
+const adviceForOpenPort = "check the load, the clock and the daemon's log on both hosts, and run this check again; " +
+	"if both hosts are healthy, the network may drop large packets, so check its MTU"
 
 func (f *findings) probe(way, what string, p Probe, todo string) {
 	switch {

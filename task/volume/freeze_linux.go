@@ -29,8 +29,9 @@ const (
 	freezeTimeout = 10 * time.Second
 	freezePoll    = time.Millisecond
 	// A cgroup v1 that is not frozen after firstThaw is thawed for a moment, and again after twice the time, until lastThaw.
-	// The rest of freezeTimeout is undisturbed, because a thawed process may begin another long system call.
-	firstThaw = 100 * time.Millisecond
+	// A thawed process may begin another long system call, so strict pauses end before the first thaw, and most of
+	// freezeTimeout comes after the last one.
+	firstThaw = 250 * time.Millisecond
 	lastThaw  = 2 * time.Second
 )
 

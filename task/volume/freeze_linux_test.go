@@ -104,16 +104,21 @@ func TestKilledInPause(t *testing.T) {
 // TestPauseDuringExec pauses a process with several threads that keeps starting a program, as runc does for each health check.
 func TestPauseDuringExec(t *testing.T) {
 	const variable = "SHOAL_TEST_EXEC"
-	if os.Getenv(variable) != "" {
-		must(t, syscall.Exec(os.Args[0], os.Args, os.Environ()))
+	if parent := os.Getenv(variable); parent != "" {
+		if parent == strconv.Itoa(os.Getppid()) { // Otherwise, the test was killed.
+			must(t, syscall.Exec(os.Args[0], os.Args, os.Environ()))
+		}
+		return
 	}
 	contained(t, func(t *testing.T, c task.VolumeUser, f freezer) {
 		process := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-		process.Env = append(os.Environ(), variable+"=1")
+		process.Env = append(os.Environ(), variable+"="+strconv.Itoa(os.Getpid()))
 		must(t, process.Start())
 		defer func() {
 			must(t, process.Process.Kill())
-			_ = process.Wait()
+			if err := process.Wait(); err == nil || !strings.Contains(err.Error(), "killed") {
+				t.Errorf("the process has exited too early: %v", err)
+			}
 		}()
 		must(t, os.WriteFile(filepath.Join(filepath.Dir(f.file), "cgroup.procs"), []byte(strconv.Itoa(process.Process.Pid)), 0))
 		// A few of these pauses begin during the system call.
