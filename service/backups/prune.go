@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,11 +36,9 @@ func (s *saver) makeRoom(ctx context.Context) bool {
 		return false
 	}
 	// No new backup replaces the removed ones yet, so the others must be intact.
-	if !s.readBackAll(ctx) {
-		s.whyNoRoom = "old backups are removed only after all were read back: add --verify, which ignores --read-back-limit"
-		return false
-	}
-	if s.outcome.Damage != "" {
+	if isVerified := s.readBackAll(ctx); !isVerified || s.outcome.Damage != "" {
+		const limited = "repeat the backup once with --verify and without --every, to ignore --read-back-limit"
+		s.whyNoRoom = "old backups stay until all were read back intact: " + cmp.Or(s.outcome.Damage, s.outcome.ReadBackProblem, limited)
 		return false
 	}
 	removed := s.remove(ctx, chosen.remove, chosen.kept)

@@ -77,7 +77,7 @@ type saver struct {
 	isFull bool
 	// removedEarly has warnings about backups that were removed for that reason.
 	removedEarly []string
-	// whyNoRoom names the flag that would have let makeRoom remove more.
+	// whyNoRoom says what has prevented makeRoom from removing more.
 	whyNoRoom string
 	saved     *Backup
 	outcome   api.FullBackupOutcome

@@ -104,16 +104,17 @@ func TestOnlyAConfirmationOnAFullTargetRemovesAHeldBackup(t *testing.T) {
 }
 
 func TestFullTargetLosesNoBackupBeforeAllAreKnownToBeIntact(t *testing.T) {
-	for name, spoil := range map[string]func(*saver, *listArchive){
-		"refused download": func(_ *saver, a *listArchive) { a.readErr = errors.New("download cap exceeded") },
-		"damage":           func(_ *saver, a *listArchive) { a.damage = errors.New("wrong checksum") },
-		"read-back limit":  func(s *saver, _ *listArchive) { s.request.ReadBackLimit = new(int64(0)) },
+	for cause, spoil := range map[string]func(*saver, *listArchive){
+		"download cap exceeded": func(_ *saver, a *listArchive) { a.readErr = errors.New("download cap exceeded") },
+		"wrong checksum":        func(_ *saver, a *listArchive) { a.damage = errors.New("wrong checksum") },
+		"--read-back-limit":     func(s *saver, _ *listArchive) { s.request.ReadBackLimit = new(int64(0)) },
 	} {
 		s, a := newSaver(t, 2)
 		s.confirmPrune = true
 		spoil(s, a)
-		if err := s.run(t.Context(), ""); err == nil || !slices.Equal(a.ids(), []string{"large", "small"}) {
-			t.Errorf("%s: error %v, backups %v", name, err, a.ids())
+		err := s.run(t.Context(), "")
+		if err == nil || !strings.Contains(err.Error(), cause) || !slices.Equal(a.ids(), []string{"large", "small"}) {
+			t.Errorf("%s: error %v, backups %v", cause, err, a.ids())
 		}
 	}
 }
@@ -122,7 +123,7 @@ func TestVerifyFreesAFullTargetWithAReadBackLimit(t *testing.T) {
 	s, a := newSaver(t, 2)
 	a.all[1].Data = a.all[0].Data // Nothing has shrunk.
 	r := api.FullBackupRequest{Keep: api.Retention{Last: 1}, ReadBackLimit: new(int64(0))}
-	if o := saveAll(t, s.leader, a, r).Outcome; !strings.Contains(o.Error, "add --verify") {
+	if o := saveAll(t, s.leader, a, r).Outcome; !strings.Contains(o.Error, "once with --verify") {
 		t.Errorf("without the flag, the outcome is %+v", o)
 	}
 	r.Verify = true
